@@ -43,7 +43,7 @@ type attempt struct {
 	permit  outage.Tracker
 	limiter *outage.Limiter // nil without the recommended defaults
 	ids     sealedIDs
-	secrets redact.Secrets // that the request was sent with
+	keys    []string // of the credential that the request was sent with
 	// counted is the reservation with the provider's count of the prompt; see checkLargeCall.
 	counted *kind.CallReserveBody
 	// servedBy is the model that the response's headers name.
@@ -217,7 +217,7 @@ func (a *attempt) awaitHeaders(ctx context.Context, cred cloudauth.Credential, b
 func (a *attempt) send(ctx context.Context, cred cloudauth.Credential, body []byte) *failure {
 	a.target.disabled.Delete(a.target.model) // the ledger has accepted a reservation
 	resp, connected, err := a.awaitHeaders(ctx, cred, body)
-	a.posted, a.secrets = connected, a.target.secrets(cred)
+	a.posted, a.keys = connected, cred.Secrets()
 	if a.settlement.Prompt = a.promptDigest(); err != nil {
 		return a.broken(ctx, err, connected)
 	}
@@ -225,7 +225,7 @@ func (a *attempt) send(ctx context.Context, cred cloudauth.Credential, body []by
 	a.observed.FirstByte, a.observed.Status = time.Now(), resp.StatusCode
 	if id := a.target.loggedID(a.api, resp); id != "" {
 		a.settlement.RequestID = id
-		if resp.ContentLength < 0 { // the body can take long
+		if resp.ContentLength < 0 && resp.StatusCode/100 == 2 { // the body can take long
 			a.noteProgress("", nil, false)
 		}
 	}
@@ -247,7 +247,7 @@ func (a *attempt) send(ctx context.Context, cred cloudauth.Credential, body []by
 	}
 	out, result := a.request.ReadResponse(a.target.responseSource(resp), text, a.ids)
 	a.reportResult(result)
-	out = a.route.WrapResponse(resp, withoutSecrets(a.secrets, out))
+	out = a.route.WrapResponse(resp, a.withoutSecrets(resp, out, result.Call != nil))
 	a.settlement.Response = a.digest(out)
 	a.settleResult(ctx, result)
 	if result.ProviderFault != "" && a.hasFallback {
@@ -294,7 +294,7 @@ func (a *attempt) upstreamError(ctx context.Context, err error) (e *wire.Error, 
 	default:
 		reason = "the provider's response broke off"
 	}
-	err = withoutURL(cmp.Or(err, io.ErrUnexpectedEOF))
+	err = redact.Malformed(cmp.Or(err, io.ErrUnexpectedEOF))
 	a.target.reportFailure(networkCause(err), false)
 	a.g.log.Warn("provider call failed", "call", a.grant.id, "deployment", a.target.Name, "cause", networkCause(err), "err", err)
 	return e, reason
@@ -334,17 +334,22 @@ func (a *attempt) rejected(resp *http.Response) *failure {
 	default:
 		a.target.reportFailure(fmt.Sprintf("the provider answers with status %d", status), false)
 	}
-	if misconfigured || limited || noSuchPath {
-		a.g.log.Error("provider refused the gateway", "call", a.grant.id, "deployment", a.target.Name, "status", status,
-			"request_id", a.settlement.RequestID, "reason", refusalReason(a.secrets, a.body, text))
-	} else if status >= 500 || status == http.StatusTooManyRequests {
-		a.g.log.Warn("provider call failed", "call", a.grant.id, "deployment", a.target.Name, "status", status,
-			"request_id", a.settlement.RequestID, "reason", refusalReason(a.secrets, a.body, text))
+	logAttrs := func() []any {
+		attrs := []any{"call", a.grant.id, "deployment", a.target.Name, "status", status, "request_id", a.settlement.RequestID}
+		return append(attrs, refusalAttrs(resp.Header, a.body, text)...)
+	}
+	switch {
+	case limited:
+		a.g.log.Error("provider refused the gateway", append(logAttrs(), "reason", wire.FaultAccount)...)
+	case misconfigured || noSuchPath:
+		a.g.log.Error("provider refused the gateway", logAttrs()...)
+	case status >= 500 || status == http.StatusTooManyRequests:
+		a.g.log.Warn("provider call failed", logAttrs()...)
 	}
 	if misconfigured || noSuchPath { // the response can quote part of the key
 		return f
 	}
-	text = a.route.WrapResponse(resp, a.secrets.Bytes(text))
+	text = a.route.WrapResponse(resp, text)
 	f.providerStatus = status
 	f.forward = func() { a.respond(resp, text) }
 	return f

@@ -6,21 +6,19 @@ import (
 	"crypto/tls"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"net"
 	"net/http"
-	"net/url"
 	"regexp"
 	"slices"
 	"strings"
 	"syscall"
 
-	"github.com/creto-systems/creto/gateway/cloudauth"
 	"github.com/creto-systems/creto/gateway/wire"
 	"github.com/creto-systems/creto/internal/outproxy"
-	"github.com/creto-systems/creto/internal/redact"
 )
 
-const maxLoggedReason = 1024
+const maxErrorName = 64
 
 // networkCause says why a request got no response. Callers see it, so its only address is the proxy's.
 func networkCause(err error) string {
@@ -48,14 +46,6 @@ func networkCause(err error) string {
 	return cause
 }
 
-// withoutURL removes the URL from an error, because its query can have a key.
-func withoutURL(err error) error {
-	if e, ok := errors.AsType[*url.Error](err); ok {
-		return e.Err
-	}
-	return err
-}
-
 // loggedID returns the ID in a response's headers under which the provider logs the call, or "".
 // Vertex AI logs the ID in the body instead.
 func (d *deployment) loggedID(api wire.API, resp *http.Response) string {
@@ -81,8 +71,8 @@ func (d *deployment) requestID(h http.Header) string {
 
 // providerError has the fields of the providers' error formats.
 type providerError struct {
-	Message, Type string
-	Code, Param   any
+	Message, Type, Status string
+	Code, Param           any
 }
 
 // readError returns the error in a response body. A body in no known format has only a Message.
@@ -100,50 +90,27 @@ func readError(body []byte) providerError {
 	return outer.providerError
 }
 
-var keyLikeWord = regexp.MustCompile(`[\w+/=*.~%-]{4,}`)
+var (
+	// errorName matches a type or code such as rate_limit_error, AccessDeniedException or 429.
+	errorName = regexp.MustCompile(`^([a-z]+([_.][a-z]+)*|[A-Z]+(_[A-Z]+)*|([A-Z][a-z]+)+|[0-9]{1,4})$`)
+	// permissionName matches the actions of AWS and Google Cloud that a deployment can lack.
+	permissionName = regexp.MustCompile(`\b((bedrock(-mantle)?|aws-marketplace):([A-Z][a-z]+){1,6}|(aiplatform|serviceusage)(\.[a-zA-Z]{1,24}){2})\b`)
+)
 
-// secrets returns the credential, and the keys in the query of the deployment's URL.
-func (d *deployment) secrets(cred cloudauth.Credential) redact.Secrets {
-	secrets := slices.Clone(cred.Secrets())
-	for name, values := range d.base.Query() {
-		if !slices.Contains(queryParameters, name) {
-			secrets = append(secrets, values...)
+// refusalAttrs describes a provider's error for the log. It has only names that the request does not
+// contain. The message stays out, because it can quote the prompt in any spelling.
+func refusalAttrs(header http.Header, request, body []byte) (attrs []any) {
+	e := readError(body)
+	awsType, _, _ := strings.Cut(header.Get("X-Amzn-Errortype"), ":")
+	add := func(key string, value any) {
+		if name := fmt.Sprint(value); value != nil && len(name) <= maxErrorName && errorName.MatchString(name) && !bytes.Contains(request, []byte(name)) {
+			attrs = append(attrs, key, name)
 		}
 	}
-	return secrets
-}
-
-// withoutSecrets is for an event or a response with a successful status, which can still be an error.
-// Any other is returned as it is, because a short key can be an ordinary word of an answer.
-func withoutSecrets(secrets redact.Secrets, text []byte) []byte {
-	count := func(s string) int { return bytes.Count(text, []byte(s)) }
-	named := count(`"error"`)
-	if named > 0 && named > count(`"error":null`)+count(`"error": null`) || count(`Exception"`) > 0 {
-		return secrets.Bytes(text)
+	add("type", cmp.Or(awsType, e.Type, e.Status))
+	add("code", e.Code)
+	if name := permissionName.FindString(e.Message); name != "" && !bytes.Contains(request, []byte(name)) {
+		attrs = append(attrs, "permission", name)
 	}
-	return text
-}
-
-// refusalReason returns, for the log, why a provider refused the gateway, without the request's text.
-// Providers quote keys whole, in part or masked, so it drops each word that is masked or shares eight
-// characters with a secret.
-func refusalReason(secrets redact.Secrets, request, body []byte) string {
-	text := readError(body).Message
-	text = keyLikeWord.ReplaceAllStringFunc(text[:min(len(text), 2*maxLoggedReason)], func(word string) string {
-		quotes := func(secret string) bool {
-			n := min(len(secret), 8)
-			for i := 0; n > 0 && i+n <= len(word); i++ {
-				if strings.Contains(secret, word[i:i+n]) {
-					return true
-				}
-			}
-			return false
-		}
-		if strings.Contains(word, "**") || strings.Contains(strings.TrimRight(word, "."), "...") || slices.ContainsFunc(secrets, quotes) {
-			return redact.Mark
-		}
-		return word
-	})
-	text = redact.Quotes(secrets.Text(text), request)
-	return strings.ToValidUTF8(text[:min(len(text), maxLoggedReason)], "")
+	return attrs
 }

@@ -10,13 +10,11 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
-	"net/url"
 	"strings"
 	"sync"
 	"testing"
-	"unicode/utf8"
 
-	"github.com/creto-systems/creto/gateway/cloudauth"
+	"github.com/creto-systems/creto/gateway/eventstream"
 	"github.com/creto-systems/creto/gateway/outage"
 	"github.com/creto-systems/creto/gateway/wire"
 	"github.com/creto-systems/creto/internal/outproxy"
@@ -96,11 +94,11 @@ func TestNetworkCause(t *testing.T) {
 func TestLogHasReasonOfRefusal(t *testing.T) {
 	const reason = "Not authorized to perform aws-marketplace:Subscribe"
 	body := `{"Message": "` + reason + ` with ` + providerKey + `, der-secret or pro****cret"}`
-	h := newHarness(t, "deployments: [{name: d, ENDPOINT}]", []string{"m"}, respondWithStatus(403, body, "X-Amzn-RequestId", "aws-1"))
+	h := newHarness(t, "deployments: [{name: d, ENDPOINT}]", []string{"m"}, respondWithStatus(403, body, "X-Amzn-RequestId", "aws-1", "X-Amzn-ErrorType", "AccessDeniedException:internal"))
 	var log bytes.Buffer
 	h.log = slog.New(slog.NewTextHandler(&log, nil))
 	w := h.call("/v1/chat/completions", shortChat)
-	if want := `request_id=aws-1 reason="` + reason + ` with [redacted], [redacted] or [redacted]"`; !strings.Contains(log.String(), want) {
+	if want := "request_id=aws-1 type=AccessDeniedException permission=aws-marketplace:Subscribe\n"; !strings.Contains(log.String(), want) {
 		t.Errorf("got the log %s, want %s", &log, want)
 	}
 	if strings.Contains(w.Body.String(), reason) {
@@ -110,8 +108,8 @@ func TestLogHasReasonOfRefusal(t *testing.T) {
 
 func TestErrorsCarryNoKeyAndLogsNoPrompt(t *testing.T) {
 	const (
-		prompt  = "Maria Keller, DE89370400440532013000"
-		failure = `{"error": {"message": "key ` + providerKey + ` cannot send ` + prompt + `", "type": "server_error"}}`
+		prompt  = "Maria Keller, DE89 3704 0044 0532 0130 00"
+		failure = `{"error": {"message": "key ` + providerKey + ` cannot send Maria Keller, DE89370400440532013000", "type": "server_error", "code": "Keller"}}`
 		chunk   = `data: {"choices": [{"index": 0, "delta": {"content": "Hi"}}]}` + "\n\n"
 	)
 	for name, c := range map[string]struct {
@@ -122,6 +120,8 @@ func TestErrorsCarryNoKeyAndLogsNoPrompt(t *testing.T) {
 		"status 500":            {500, "application/json", failure},
 		"status 200":            {200, "application/json", failure},
 		"first event":           {200, "text/event-stream", "data: " + failure + "\n\n"},
+		"named event":           {200, "text/event-stream", chunk + "event: error\ndata: {\"detail\": \"key " + providerKey + " cannot send\"}\n\n"},
+		"plain text":            {200, "text/plain", "key " + providerKey + " cannot send"},
 		"event after an answer": {200, "text/event-stream", chunk + "data: " + failure + "\n\n"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -141,23 +141,47 @@ func TestErrorsCarryNoKeyAndLogsNoPrompt(t *testing.T) {
 	}
 }
 
-func TestAnswerThatLooksLikeAKeyIsUnchanged(t *testing.T) {
-	const event = `{"error":null,"text":"use the \"error\" of ollama"}`
-	if got := withoutSecrets(redact.Secrets{"ollama"}, []byte(event)); string(got) != event {
-		t.Errorf("got %s, want %s", got, event)
+func TestAnswerIsNoError(t *testing.T) {
+	for text, want := range map[string]bool{
+		`{"error":null,"text":"use the \"error\" of ollama"}`:               false,
+		`{"content":[{"type":"tool_use","input":{"error":"IOException"}}]}`: false,
+		"event: delta\ndata: {\"delta\":{\"text\":\"error\"}}\n\n":          false,
+		"data: [DONE]\n\n":                     false,
+		`{"type":"error"}`:                     true,
+		`{"choices":[{"error":{"code":502}}]}`: true,
+		`data: {"type":"response.failed","response":{"error":{"code":"a"}}}`: true,
+		`<html>{"key":"k"}</html>`: true,
+	} {
+		if got := isError([]byte(text)); got != want {
+			t.Errorf("%s: got %t, want %t", text, got, want)
+		}
 	}
 }
 
-func FuzzRefusalReason(f *testing.F) {
-	const key = "sk-0123456789/abcdef"
-	for _, seed := range []string{key, `[{"error": {"message": "sk-0123456789\/abcdef"}}]`, `{"error": "?key=url-secret"}`, strings.Repeat("é", 2000)} {
+func TestConverseErrorHasNoKeyAndValidChecksums(t *testing.T) {
+	resp := &http.Response{Request: httptest.NewRequest(http.MethodPost, "/?key="+providerKey, nil)}
+	for messageType, want := range map[string]string{eventstream.Exception: redact.Mark, eventstream.Error: redact.Mark, eventstream.Event: providerKey} {
+		var frame bytes.Buffer
+		if err := eventstream.Write(&frame, eventstream.Message{Type: messageType, Name: "throttlingException", Payload: []byte(providerKey)}); err != nil {
+			t.Fatal(err)
+		}
+		m, err := eventstream.NewReader(bytes.NewReader(frameWithoutSecrets(resp, frame.Bytes())), wire.MaxEventSize).Next()
+		if err != nil || string(m.Payload) != want {
+			t.Errorf("%s: got %s, %v, want %s", messageType, m.Payload, err, want)
+		}
+	}
+}
+
+func FuzzProviderError(f *testing.F) {
+	for _, seed := range []string{`[{"error": {"status": "UNAVAILABLE", "code": 503}}]`, `{"error": {"type": "Keller", "code": {}}}`, `data: {"error"`} {
 		f.Add([]byte(seed))
 	}
-	d := &deployment{base: &url.URL{RawQuery: "key=url-secret"}}
 	f.Fuzz(func(t *testing.T, body []byte) {
-		got := refusalReason(d.secrets(cloudauth.Key(key)), nil, body)
-		if strings.Contains(got, key) || strings.Contains(got, "url-secret") || len(got) > maxLoggedReason || !utf8.ValidString(got) {
-			t.Errorf("got %q, want short text without secrets", got)
+		_ = isError(body) // it must not panic
+		for _, attr := range refusalAttrs(nil, []byte("Keller"), body) {
+			if text := attr.(string); text == "Keller" || strings.ContainsAny(text, " \n") {
+				t.Errorf("got %q, want a name that is not in the request", text)
+			}
 		}
 	})
 }

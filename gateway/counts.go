@@ -85,7 +85,7 @@ func (g *Gateway) countPrompt(ctx context.Context, x *exchange, t target, limits
 	defer cancel()
 	resp, _, err := t.post(ctx, x, api, cred, body)
 	if err != nil {
-		g.log.Warn("cannot count a prompt's tokens", "deployment", t.Name, "err", withoutURL(err))
+		g.log.Warn("cannot count a prompt's tokens", "deployment", t.Name, "err", err)
 		return 0, true
 	}
 	defer resp.Body.Close()

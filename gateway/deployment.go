@@ -18,6 +18,8 @@ import (
 	"github.com/creto-systems/creto/gateway/guardrail"
 	"github.com/creto-systems/creto/gateway/outage"
 	"github.com/creto-systems/creto/gateway/wire"
+	"github.com/creto-systems/creto/internal/outproxy"
+	"github.com/creto-systems/creto/internal/redact"
 	"github.com/creto-systems/creto/internal/secretfile"
 )
 
@@ -43,11 +45,12 @@ type fault struct {
 type deployment struct {
 	DeploymentConfig
 	base      *url.URL
+	urlKeys   redact.Secrets
 	provider  string // see routingProvider
 	atMaker   bool   // the host is Anthropic's, OpenAI's or Google's, which serve only their own models
 	allowed   uint64 // the allowance
 	revision  [8]byte
-	transport *http.Transport
+	transport outproxy.Transport
 	source    cloudauth.Source
 	guardrail *guardrail.Service // nil without one
 
@@ -74,7 +77,7 @@ func newDeployment(c DeploymentConfig) (*deployment, error) {
 		return nil, deploymentError{c.Name, err}
 	}
 	sum := sha256.Sum256(fmt.Appendf(nil, "%d %d %v %d %d %q %q", c.Revision, c.ContextWindow, c.ContextWindows, *c.TemplateOverhead, c.ImageTokens, c.LimitField, c.AllowFields))
-	d.revision = [8]byte(sum[:])
+	d.revision, d.urlKeys = [8]byte(sum[:]), secretsInURL(*d.base)
 	d.fault.Store(&fault{since: time.Now()})
 
 	// A request on a connection that the server has just closed leaves an unresolved call. Local
@@ -83,11 +86,11 @@ func newDeployment(c DeploymentConfig) (*deployment, error) {
 	if d.base.Scheme == "https" {
 		idle = 50 * time.Second
 	}
-	d.transport = &http.Transport{
+	d.transport = outproxy.New(&http.Transport{
 		Proxy: http.ProxyFromEnvironment, DialContext: (&net.Dialer{Timeout: 10 * time.Second}).DialContext,
 		TLSHandshakeTimeout: 10 * time.Second, ForceAttemptHTTP2: true, DisableCompression: true,
 		MaxIdleConnsPerHost: 256, IdleConnTimeout: idle,
-	}
+	})
 	return d, nil
 }
 

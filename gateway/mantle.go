@@ -8,7 +8,6 @@ import (
 	"github.com/creto-systems/creto/gateway/cloudauth"
 	"github.com/creto-systems/creto/gateway/platform"
 	"github.com/creto-systems/creto/gateway/wire"
-	"github.com/creto-systems/creto/internal/outproxy"
 )
 
 // countOnMantle repeats a token count that Bedrock's CountTokens refused for its model. If that
@@ -25,7 +24,7 @@ func (t target) countOnMantle(ctx context.Context, x *exchange, cred cloudauth.C
 	var resp *http.Response
 	req, err := t.authorizedRequest(ctx, wire.CountTokens, cred, address, call.Header, body)
 	if err == nil {
-		resp, err = outproxy.RoundTrip(t.transport, req)
+		resp, err = t.transport.RoundTrip(req)
 	}
 	switch {
 	case err != nil:

@@ -75,6 +75,7 @@ type watchedStream struct {
 	events    io.Writer // nil until open
 	held      [][]byte
 	heldBytes int
+	answering bool // the model's output has started
 }
 
 // open sends the status and the held events, once. No other deployment can answer after that.
@@ -94,7 +95,7 @@ func (s *watchedStream) open() {
 }
 
 func (s *watchedStream) Write(event []byte) (int, error) {
-	safe := withoutSecrets(s.attempt.secrets, event)
+	safe := s.withoutSecrets(event)
 	if s.heldBytes += len(event); s.events == nil && s.heldBytes <= maxHeldBytes {
 		s.held = append(s.held, slices.Clone(safe))
 		return len(event), nil
@@ -102,6 +103,13 @@ func (s *watchedStream) Write(event []byte) (int, error) {
 	s.open()
 	_, err := s.events.Write(safe)
 	return len(event), err
+}
+
+func (s *watchedStream) withoutSecrets(event []byte) []byte {
+	if s.attempt.api.Family() == wire.Converse {
+		return frameWithoutSecrets(s.response, event)
+	}
+	return s.attempt.withoutSecrets(s.response, event, s.answering)
 }
 
 func (s *watchedStream) flush() {
@@ -113,6 +121,7 @@ func (s *watchedStream) flush() {
 
 // Answering also lets the next probe start, so that a long answer does not prolong an outage.
 func (s *watchedStream) Answering() {
+	s.answering = true
 	s.open()
 	s.attempt.permit.Release()
 }

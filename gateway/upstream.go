@@ -7,12 +7,14 @@ import (
 	"errors"
 	"net/http"
 	"net/http/httptrace"
+	"slices"
 	"sync/atomic"
 
 	"github.com/creto-systems/creto/gateway/cloudauth"
 	"github.com/creto-systems/creto/gateway/platform"
 	"github.com/creto-systems/creto/gateway/wire"
 	"github.com/creto-systems/creto/internal/outproxy"
+	"github.com/creto-systems/creto/internal/redact"
 )
 
 // upstreamModel returns the provider's name for the target's model.
@@ -41,7 +43,7 @@ func (t target) post(ctx context.Context, x *exchange, api wire.API, cred clouda
 	if err != nil {
 		return nil, false, err
 	}
-	if resp, err = outproxy.RoundTrip(t.transport, req); err != nil {
+	if resp, err = t.transport.RoundTrip(req); err != nil {
 		return nil, hasConn.Load() && !errors.As(err, new(*outproxy.Error)), err
 	}
 	if resp.StatusCode == http.StatusUnauthorized || resp.StatusCode == http.StatusForbidden {
@@ -101,9 +103,10 @@ func (t target) upstreamHeader(x *exchange, api wire.API) http.Header {
 }
 
 func (t target) authorizedRequest(ctx context.Context, api wire.API, cred cloudauth.Credential, address string, header http.Header, body []byte) (*http.Request, error) {
+	ctx = redact.With(ctx, slices.Concat(cred.Secrets(), t.urlKeys)...)
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, address, bytes.NewReader(body))
 	if err != nil {
-		return nil, err
+		return nil, redact.WithoutURL(err)
 	}
 	req.Header = header
 	return req, cred.Authorize(req, body, cmp.Or(t.KeyHeader, api.Vendor().KeyHeader))

@@ -67,7 +67,7 @@ func (a Admins) Send(ctx context.Context, m *AdminMail) error {
 	defer cancel()
 	report, err := a.s.sendEmail(ctx, e, n)
 	m.Reached = append(m.Reached, report.Reached...)
-	return redact(err, e, n)
+	return sendError(err, e, n)
 }
 
 func (a Admins) read(ctx context.Context, fn func(*approvalapi.State, outbox.Channel, []person) error) error {

@@ -9,11 +9,12 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
-	"net/url"
 	"slices"
 	"time"
 
+	"github.com/creto-systems/creto/internal/outproxy"
 	"github.com/creto-systems/creto/internal/publicaddr"
+	"github.com/creto-systems/creto/internal/redact"
 )
 
 // maxResponse bounds what is read from a provider, whose address a tenant has chosen.
@@ -107,15 +108,15 @@ func (d *Dialer) dialFirst(ctx context.Context, host string, ips []netip.Addr, p
 // httpClient follows no redirects and ignores HTTPS_PROXY, since either would bypass the address check.
 func (d *Dialer) httpClient() *http.Client {
 	return &http.Client{
-		Transport: limitedTransport{&http.Transport{
+		Transport: limitedTransport{outproxy.New(&http.Transport{
 			DialContext: d.DialContext, MaxIdleConns: 64, IdleConnTimeout: 30 * time.Second, MaxResponseHeaderBytes: 64 << 10,
 			TLSHandshakeTimeout: 10 * time.Second,
-		}},
+		})},
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}
 }
 
-type limitedTransport struct{ *http.Transport }
+type limitedTransport struct{ outproxy.Transport }
 
 func (t limitedTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	resp, err := t.Transport.RoundTrip(r)
@@ -135,9 +136,7 @@ func (c limitedConn) Read(p []byte) (int, error) { return c.reader.Read(p) }
 // withoutURL removes the URL, which can hold a token, from an HTTP client's error. It adds the fix
 // for an untrusted certificate.
 func withoutURL(err error) error {
-	if e, ok := errors.AsType[*url.Error](err); ok {
-		err = e.Err
-	}
+	err = redact.WithoutURL(err)
 	if _, ok := errors.AsType[x509.UnknownAuthorityError](err); ok {
 		return fmt.Errorf("cannot connect to the provider: %w", errUnknownAuthority)
 	}

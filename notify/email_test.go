@@ -136,7 +136,7 @@ func attemptEmail(t *testing.T, s *Service, e *endpoint, n *notice) *outbox.Send
 	ctx, cancel := context.WithTimeout(t.Context(), SendTimeout(n.Channel))
 	defer cancel()
 	report, err := s.sendEmail(ctx, e, n)
-	failure, _ := errors.AsType[*outbox.SendError](redact(err, e, n))
+	failure, _ := errors.AsType[*outbox.SendError](sendError(err, e, n))
 	n.Message.Reached = append(n.Message.Reached, report.Reached...)
 	return failure
 }

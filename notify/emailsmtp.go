@@ -11,13 +11,13 @@ import (
 	"net/textproto"
 	"os"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/wneessen/go-mail"
 	"github.com/wneessen/go-mail/smtp"
 
 	"github.com/creto-systems/creto/internal/loopback"
+	"github.com/creto-systems/creto/internal/redact"
 	"github.com/creto-systems/creto/ledger/outbox"
 )
 
@@ -110,11 +110,9 @@ func (c *smtpSession) do(step smtpStep, run func() error) error {
 	if err == nil {
 		return nil
 	}
-	if c.token != "" {
-		err = withoutToken(err, c.token)
-	}
+	secrets := redact.Secrets{c.token} // sendError does not know it
 	if refusal, ok := errors.AsType[*textproto.Error](err); ok {
-		reply := parseReply(refusal)
+		reply := parseReply(&textproto.Error{Code: refusal.Code, Msg: secrets.Text(refusal.Msg)})
 		// Any other recipient would get the same reply.
 		c.ended = step == stepSender || reply.throttled() && step != stepRecipient
 		return reply.failure(step)
@@ -126,19 +124,7 @@ func (c *smtpSession) do(step smtpStep, run func() error) error {
 	case timedOut:
 		return unanswered("the SMTP server did not confirm %s within %s", step.name, step.timeout)
 	}
-	return fmt.Errorf("the SMTP server failed at %s: %w", step.name, explainTLS(err))
-}
-
-// withoutToken removes an access token from an error that quotes the server.
-func withoutToken(err error, token string) error {
-	hide := strings.NewReplacer(token, "[redacted]").Replace
-	if reply, ok := errors.AsType[*textproto.Error](err); ok {
-		return &textproto.Error{Code: reply.Code, Msg: hide(reply.Msg)}
-	}
-	if strings.Contains(err.Error(), token) {
-		return errors.New(hide(err.Error()))
-	}
-	return err
+	return fmt.Errorf("the SMTP server failed at %s: %w", step.name, secrets.Error(explainTLS(err)))
 }
 
 // usable reports whether send may be called.

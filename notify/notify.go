@@ -12,9 +12,9 @@ import (
 	"log/slog"
 	"net/http"
 	"slices"
-	"strings"
 	"time"
 
+	"github.com/creto-systems/creto/internal/redact"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/outbox"
 	"github.com/creto-systems/creto/nhi"
@@ -65,6 +65,11 @@ type endpoint struct {
 	channel.Config
 	tenant nhi.ID
 	name   string
+}
+
+func (e *endpoint) secrets() redact.Secrets {
+	s := e.Secrets
+	return slices.Concat(redact.Secrets{s.Password, s.BotToken, s.SigningSecret, s.ClientSecret, s.AppToken}, redact.InURL(s.WebhookURL), redact.InURL(e.Settings.URL))
 }
 
 func openEndpoint(state *approvalapi.State, c outbox.Channel) (*endpoint, error) {
@@ -138,7 +143,7 @@ func (s *Service) Send(ctx context.Context, d *outbox.Delivery) (report outbox.R
 	default:
 		report, err = s.sendEmail(ctx, e, n)
 	}
-	return report, redact(err, e, n)
+	return report, sendError(err, e, n)
 }
 
 // onlyByMail reports whether a topic is for e-mail channels alone.
@@ -151,8 +156,9 @@ func (s *Service) pageURL(tenant nhi.ID, page string) string {
 	return s.cfg.Origin + "/console/t/" + tenant.String() + page
 }
 
-// redact removes secrets and e-mail addresses, which providers can echo, from an error.
-func redact(err error, e *endpoint, n *notice) error {
+// sendError classifies an error for the tenant's log. It removes the channel's secrets, which SMTP and
+// Slack's successful responses can echo, and e-mail addresses.
+func sendError(err error, e *endpoint, n *notice) error {
 	if err == nil {
 		return nil
 	}
@@ -160,16 +166,11 @@ func redact(err error, e *endpoint, n *notice) error {
 	if classified, ok := errors.AsType[*outbox.SendError](err); ok {
 		out = *classified
 	}
-	private := append(e.Secrets.All(), n.secret)
+	private := append(e.secrets(), n.secret)
 	for _, r := range e.recipients(n) {
 		private = append(private, r.address)
 	}
-	text := err.Error()
-	for _, value := range private {
-		if value != "" {
-			text = strings.ReplaceAll(text, value, "[redacted]")
-		}
-	}
+	text := private.Text(err.Error())
 	out.Err = errors.New(display.Line(text))
 	if _, worded := errors.AsType[timeoutError](err); worded {
 		out.Err = timeoutError(display.Line(text))

@@ -198,7 +198,7 @@ func (s *Service) replyToClick(parent context.Context, e *endpoint, c *click, re
 		_, _, _, err = api.UpdateMessageContext(ctx, c.Container.Conversation, c.Container.TS, card(req, ""))
 	}
 	if err != nil {
-		s.cfg.Logger.Warn("cannot reply to a Slack click", "tenant", e.tenant, "channel", e.name, "err", withoutURL(err))
+		s.cfg.Logger.Warn("cannot reply to a Slack click", "tenant", e.tenant, "channel", e.name, "err", e.secrets().Error(withoutURL(err)))
 	}
 }
 

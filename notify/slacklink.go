@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/creto-systems/creto/internal/redact"
 	"github.com/creto-systems/creto/ledger/outbox"
 	"github.com/creto-systems/creto/oversight/display"
 )
@@ -81,7 +82,7 @@ func (c credential) describe(err error) string {
 	if op, ok := errors.AsType[*net.OpError](err); ok && op.Source != nil { // the local port differs each time
 		text = strings.ReplaceAll(text, op.Source.String()+"->", "")
 	}
-	text = "Socket Mode: " + display.Line(strings.ReplaceAll(text, c.token, "[redacted]"))
+	text = "Socket Mode: " + display.Line(redact.Secrets{c.token}.Text(text))
 	return strings.ToValidUTF8(text[:min(len(text), outbox.MaxError)], "")
 }
 

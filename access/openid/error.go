@@ -9,6 +9,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/creto-systems/creto/internal/redact"
 )
 
 // Error is a provider's error response (RFC 6749, sections 4.1.2.1 and 5.2). Its text is safe to
@@ -19,11 +21,10 @@ type Error struct {
 	Scopes            string // that the sign-in requested; empty for a refresh or a revocation
 }
 
-func newError(status int, code, description string, secrets ...string) *Error {
-	if !errorCode.MatchString(code) || slices.Contains(secrets, code) {
-		code = redact(code, secrets)
-	}
-	return &Error{Status: status, Code: fmt.Sprintf("%.64s", code), Description: fmt.Sprintf("%.200s", redact(description, secrets))}
+// newError also removes each word that is long enough to be a token, such as one that the provider issued.
+func newError(status int, code, description string, secrets redact.Secrets) *Error {
+	clean := func(text string) string { return longWord.ReplaceAllString(secrets.Text(text), redact.Mark) }
+	return &Error{Status: status, Code: fmt.Sprintf("%.64s", clean(code)), Description: fmt.Sprintf("%.200s", clean(description))}
 }
 
 func (e *Error) Error() string {
@@ -84,26 +85,8 @@ func (e *Error) clientRejected() bool {
 
 var (
 	aboutCredentials = regexp.MustCompile(`(?i)client[ _](id|secret|auth|credential)`)
-	errorCode        = regexp.MustCompile(`^[a-z_]*$`)
-	longWord         = regexp.MustCompile(`[\w.~+/%-]{12,}`)
+	longWord         = regexp.MustCompile(`[\w.~+/%-]{41,}`)
 )
-
-// redact removes secrets from a provider's text, which can repeat the request. It also removes the
-// start of a secret, and every word that is long enough to be a token.
-func redact(text string, secrets []string) string {
-	const mark = "[redacted]"
-	for _, secret := range secrets {
-		if secret != "" {
-			text = strings.NewReplacer(secret, mark, url.QueryEscape(secret), mark).Replace(text)
-		}
-	}
-	return longWord.ReplaceAllStringFunc(text, func(word string) string {
-		if len(word) > 40 || slices.ContainsFunc(secrets, func(secret string) bool { return strings.Contains(secret, word[:12]) }) {
-			return mark
-		}
-		return word
-	})
-}
 
 // withScopes adds the scopes of a sign-in to the provider's error.
 func withScopes(err error, scopes []string) error {
@@ -125,5 +108,5 @@ func (p *Provider) CallbackError(ctx context.Context, query url.Values, a Attemp
 	if err != nil {
 		return err
 	}
-	return withScopes(newError(0, query.Get("error"), query.Get("error_description"), query.Get("state")), p.scopes(m, a.CLI))
+	return withScopes(newError(0, query.Get("error"), query.Get("error_description"), redact.Secrets{query.Get("state")}), p.scopes(m, a.CLI))
 }

@@ -2,7 +2,6 @@ package openid
 
 import (
 	"context"
-	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -11,6 +10,8 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
+
+	"github.com/creto-systems/creto/internal/redact"
 )
 
 const maxResponse = 1 << 20 // bytes
@@ -77,9 +78,8 @@ func (p *Provider) postOnce(ctx context.Context, endpoint string, form url.Value
 	}
 	req.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 	req.Header.Set("Accept", "application/json")
-	basic := base64.StdEncoding.EncodeToString([]byte(url.QueryEscape(p.ClientID) + ":" + url.QueryEscape(secret)))
 	if method == authBasic {
-		req.Header.Set("Authorization", "Basic "+basic)
+		req.SetBasicAuth(url.QueryEscape(p.ClientID), url.QueryEscape(secret))
 	}
 	resp, err := p.client.Do(req)
 	if err != nil {
@@ -96,11 +96,7 @@ func (p *Provider) postOnce(ctx context.Context, endpoint string, form url.Value
 	}
 	_ = json.Unmarshal(body, &failure) // a proxy's error page has only a status
 	if resp.StatusCode/100 != 2 || failure.Error != "" {
-		secrets := []string{basic, secret}
-		for _, name := range []string{"code", "code_verifier", "device_code", "refresh_token", "token"} {
-			secrets = append(secrets, form.Get(name))
-		}
-		return newError(resp.StatusCode, failure.Error, failure.Description, secrets...)
+		return newError(resp.StatusCode, failure.Error, failure.Description, redact.Sent(req)) // the status can be 200
 	}
 	if out != nil && json.Unmarshal(body, out) != nil {
 		return fmt.Errorf("%s did not answer with the expected JSON", endpoint)

@@ -80,7 +80,7 @@ func (i Issuer) client() (*http.Client, error) {
 		}
 	}
 	return &http.Client{
-		Transport:     outproxy.Transport{Transport: &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: config, DisableKeepAlives: true}},
+		Transport:     outproxy.New(&http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: config, DisableKeepAlives: true}),
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}, nil
 }

@@ -18,6 +18,7 @@ import (
 
 	"github.com/creto-systems/creto/cli/cmdenv"
 	"github.com/creto-systems/creto/internal/ctxtime"
+	"github.com/creto-systems/creto/internal/outproxy"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
@@ -120,7 +121,7 @@ func (c *demoCluster) awaitReady(ctx context.Context, i int) error {
 		if err != nil {
 			return false, err
 		}
-		resp, err := http.DefaultClient.Do(req)
+		resp, err := outproxy.DefaultClient().Do(req)
 		if err != nil {
 			return false, nil // it does not listen yet
 		}

@@ -18,6 +18,7 @@ import (
 
 	"github.com/creto-systems/creto/access/agents"
 	"github.com/creto-systems/creto/gateway"
+	"github.com/creto-systems/creto/internal/outproxy"
 	"github.com/creto-systems/creto/nhi/registry"
 )
 
@@ -107,7 +108,7 @@ func callModel(ctx context.Context, baseURL, token, prompt string) (chatUsage, e
 	}
 	req.Header.Set("Authorization", "Bearer "+token)
 	req.Header.Set("Content-Type", "application/json")
-	resp, err := http.DefaultClient.Do(req)
+	resp, err := outproxy.DefaultClient().Do(req)
 	if err != nil {
 		return chatUsage{}, err
 	}

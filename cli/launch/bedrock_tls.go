@@ -107,14 +107,14 @@ func (c *Command) startBedrockRelay() (stop func(), err error) {
 		return nil, fmt.Errorf("write AWS_CA_BUNDLE: %w", err)
 	}
 
-	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, DisableCompression: true, MaxIdleConnsPerHost: 32, IdleConnTimeout: 30 * time.Second}
+	transport := outproxy.New(&http.Transport{Proxy: http.ProxyFromEnvironment, DisableCompression: true, MaxIdleConnsPerHost: 32, IdleConnTimeout: 30 * time.Second})
 	silent := log.New(io.Discard, "", 0) // the terminal belongs to the program
 	server := &http.Server{
 		ReadHeaderTimeout: 30 * time.Second, ErrorLog: silent,
 		TLSConfig: &tls.Config{Certificates: []tls.Certificate{cert}, MinVersion: tls.VersionTLS12},
 		Handler: &httputil.ReverseProxy{
 			Rewrite:   func(r *httputil.ProxyRequest) { rewrite(r, c.relay.target) },
-			Transport: outproxy.Transport{Transport: transport}, FlushInterval: -1, ErrorHandler: writeFailure, ErrorLog: silent,
+			Transport: transport, FlushInterval: -1, ErrorHandler: writeFailure, ErrorLog: silent,
 		},
 	}
 	go server.ServeTLS(listener, "", "") //nolint:errcheck // it ends with Close

@@ -64,13 +64,13 @@ type Proxy struct {
 	gatewayTools     atomic.Pointer[string]  // see AddMCP
 	tokens           Tokens
 	replays          *membudget.Pool
-	transport        *http.Transport
+	transport        outproxy.Transport
 	forward          httputil.ReverseProxy
 	server           http.Server
 }
 
 // StartProxy listens on loopback until Close. gatewayURL ends in /v1, or is empty for only MCP calls.
-func StartProxy(ctx context.Context, gatewayURL string, tokens Tokens, transport *http.Transport) (*Proxy, error) {
+func StartProxy(ctx context.Context, gatewayURL string, tokens Tokens, transport outproxy.Transport) (*Proxy, error) {
 	target, err := parseGatewayURL(strings.TrimSuffix(gatewayURL, "/v1"))
 	if gatewayURL == "" {
 		target = new(url.URL) // the transport refuses it
@@ -175,7 +175,7 @@ func (p *Proxy) roundTrip(r *http.Request) (*http.Response, error) {
 			out.GetBody = func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(body)), nil }
 			out.Body, _ = out.GetBody()
 		}
-		return outproxy.RoundTrip(p.transport, out)
+		return p.transport.RoundTrip(out)
 	}
 	token, err := p.tokens.Token(r.Context())
 	if err != nil {

@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/creto-systems/creto/cli/session"
+	"github.com/creto-systems/creto/internal/outproxy"
 )
 
 // twoTokens offers a token, and then its replacement or an error.
@@ -28,7 +29,7 @@ func startProxy(t *testing.T, tokens Tokens, gateway http.HandlerFunc) *Proxy {
 	t.Helper()
 	server := httptest.NewServer(gateway)
 	t.Cleanup(server.Close)
-	p, err := StartProxy(t.Context(), server.URL+"/llm/v1", tokens, new(http.Transport))
+	p, err := StartProxy(t.Context(), server.URL+"/llm/v1", tokens, outproxy.New(&http.Transport{}))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/creto-systems/creto/cli/cmdenv"
 	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/internal/boundedfile"
+	"github.com/creto-systems/creto/internal/outproxy"
 	"github.com/creto-systems/creto/internal/textfile/storedtext"
 	"github.com/creto-systems/creto/ledger/monitor"
 	"github.com/creto-systems/creto/ledger/verify"
@@ -116,7 +117,7 @@ responded.`,
 
 // monitorClient speaks to read listeners: with the cluster's own bundle where --ca says so, otherwise as to any web server.
 func monitorClient(env *cmdenv.Env) (*http.Client, error) {
-	t := &http.Transport{MaxIdleConnsPerHost: 1, TLSHandshakeTimeout: 10 * time.Second, ResponseHeaderTimeout: 15 * time.Second}
+	t := outproxy.New(&http.Transport{MaxIdleConnsPerHost: 1, TLSHandshakeTimeout: 10 * time.Second, ResponseHeaderTimeout: 15 * time.Second})
 	if env.Settings.CA != "" {
 		pem, err := boundedfile.Read(env.Settings.CA, 1<<20)
 		if err != nil {

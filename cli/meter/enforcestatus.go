@@ -15,6 +15,7 @@ import (
 
 	"github.com/creto-systems/creto/cli/cmdenv"
 	"github.com/creto-systems/creto/cli/exit"
+	"github.com/creto-systems/creto/internal/outproxy"
 	"github.com/creto-systems/creto/meter/enforce/sidecar"
 )
 
@@ -62,9 +63,9 @@ recalls. It starts listening when it takes its first lease.`,
 func askEnforcer(ctx context.Context, socket string) (s sidecar.Status, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	t := &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
+	t := outproxy.New(&http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, "unix", socket)
-	}}
+	}})
 	defer t.CloseIdleConnections()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://creto/v1/status", nil)
 	if err != nil {

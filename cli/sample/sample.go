@@ -15,6 +15,7 @@ import (
 
 	"github.com/creto-systems/creto/evidence/modelcall"
 	"github.com/creto-systems/creto/internal/ctxtime"
+	"github.com/creto-systems/creto/internal/outproxy"
 	creto "github.com/creto-systems/creto/sdk/go"
 	"github.com/creto-systems/creto/server/timekeeper"
 )
@@ -161,7 +162,7 @@ func (w *week) call(a agent, session string, tokens int) (refused bool) {
 			return err
 		}
 		req.Header = http.Header{"Authorization": {"Bearer " + w.keys[a.name]}, "Content-Type": {"application/json"}, "Creto-Session": {session}}
-		res, err := http.DefaultClient.Do(req)
+		res, err := outproxy.DefaultClient().Do(req)
 		if err != nil {
 			return err
 		}

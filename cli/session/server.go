@@ -20,6 +20,7 @@ import (
 	"github.com/creto-systems/creto/internal/grpcweb"
 	"github.com/creto-systems/creto/internal/loopback"
 	"github.com/creto-systems/creto/internal/outproxy"
+	"github.com/creto-systems/creto/internal/redact"
 	"github.com/creto-systems/creto/internal/textfile"
 	"github.com/creto-systems/creto/nhi"
 	creto "github.com/creto-systems/creto/sdk/go"
@@ -36,8 +37,8 @@ const (
 
 // NewTransport returns a transport that trusts the system's certificates and those in the file
 // SSL_CERT_FILE, which Go by itself ignores on macOS and Windows.
-func NewTransport(getenv func(string) string) (*http.Transport, error) {
-	t := http.DefaultTransport.(*http.Transport).Clone()
+func NewTransport(getenv func(string) string) (outproxy.Transport, error) {
+	t := outproxy.NewDefault()
 	t.DialContext = grpcweb.NewDialer()
 	path := getenv("SSL_CERT_FILE")
 	if path == "" {
@@ -45,14 +46,14 @@ func NewTransport(getenv func(string) string) (*http.Transport, error) {
 	}
 	pem, err := textfile.Read(path, 16<<20)
 	if err != nil {
-		return nil, fmt.Errorf("SSL_CERT_FILE: %w", err)
+		return outproxy.Transport{}, fmt.Errorf("SSL_CERT_FILE: %w", err)
 	}
 	roots, err := x509.SystemCertPool()
 	if err != nil {
 		roots = x509.NewCertPool()
 	}
 	if !roots.AppendCertsFromPEM(pem) {
-		return nil, fmt.Errorf("SSL_CERT_FILE: %s has no PEM certificate", path)
+		return outproxy.Transport{}, fmt.Errorf("SSL_CERT_FILE: %s has no PEM certificate", path)
 	}
 	t.TLSClientConfig = &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12}
 	return t, nil
@@ -67,7 +68,7 @@ func NewClient(getenv func(string) string) (*http.Client, error) {
 	}
 	t.DisableKeepAlives = true // requests are rare, and a POST on a stale connection is not retried
 	return &http.Client{
-		Transport: outproxy.Transport{Transport: t}, Timeout: requestTimeout,
+		Transport: t, Timeout: requestTimeout,
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}, nil
 }
@@ -253,13 +254,14 @@ func (s *Server) grantOf(t *oauth2.Token) (*Grant, error) {
 // refresh returns a new grant. The returned credential replaces the given one even on an error,
 // because the provider may have rotated it before the node failed.
 func (s *Server) refresh(ctx context.Context, client *http.Client, credential string) (_ *Grant, next string, _ error) {
-	t, err := s.config().TokenSource(withClient(ctx, client), &oauth2.Token{RefreshToken: credential}).Token()
+	t, err := s.config().TokenSource(withClient(redact.KeepResponses(ctx), client), &oauth2.Token{RefreshToken: credential}).Token()
 	if err != nil {
 		var rotated struct {
 			Credential string `json:"refresh_token"`
 		}
 		if e, ok := errors.AsType[*oauth2.RetrieveError](err); ok {
 			_ = json.Unmarshal(e.Body, &rotated) // most errors have no credential
+			e.ErrorDescription = redact.Secrets{credential, rotated.Credential}.Text(e.ErrorDescription)
 		}
 		return nil, cmp.Or(rotated.Credential, credential), explain(err, signInAgain)
 	}

@@ -1,7 +1,6 @@
 package cloudauth
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -112,7 +111,7 @@ func impersonate(ctx context.Context, client *http.Client, iamURL, account strin
 		return nil, err
 	}
 	if resp.StatusCode != http.StatusOK {
-		return nil, fmt.Errorf("status %d: %.1000s", resp.StatusCode, bytes.ReplaceAll(text, []byte(own.AccessToken), []byte("[redacted]")))
+		return nil, fmt.Errorf("status %d: %.1000s", resp.StatusCode, text)
 	}
 	var answer struct {
 		AccessToken string    `json:"accessToken"`

@@ -18,10 +18,10 @@ type recorder struct {
 }
 
 // Attempts are minutes apart, so connections are not kept.
-var tokenTransport = &http.Transport{Proxy: cloudcreds.Route, DisableKeepAlives: true, TLSHandshakeTimeout: 10 * time.Second}
+var tokenTransport = outproxy.New(&http.Transport{Proxy: cloudcreds.Route, DisableKeepAlives: true, TLSHandshakeTimeout: 10 * time.Second})
 
 func (r *recorder) RoundTrip(req *http.Request) (*http.Response, error) {
-	resp, err := outproxy.RoundTrip(tokenTransport, req)
+	resp, err := tokenTransport.RoundTrip(req)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.status, r.err = 0, err; err == nil {

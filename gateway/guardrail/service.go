@@ -15,6 +15,7 @@ import (
 	"github.com/creto-systems/creto/gateway/cloudauth"
 	"github.com/creto-systems/creto/gateway/wire"
 	"github.com/creto-systems/creto/internal/outproxy"
+	"github.com/creto-systems/creto/internal/redact"
 )
 
 // A response can repeat the request, with up to maxEscape bytes for each byte.
@@ -78,7 +79,7 @@ type Service struct {
 	config    *Config
 	endpoint  string
 	key       func() (string, error)
-	transport *http.Transport
+	transport outproxy.Transport
 	passed    *cache
 }
 
@@ -87,10 +88,10 @@ func New(c *Config, key func() (string, error)) *Service {
 	u := c.endpoint()
 	return &Service{
 		Name: cmp.Or(c.Name, u.Hostname()), config: c, endpoint: u.String(), key: key, passed: newCache(),
-		transport: &http.Transport{
+		transport: outproxy.New(&http.Transport{
 			Proxy: http.ProxyFromEnvironment, DialContext: (&net.Dialer{Timeout: c.MaxDelay()}).DialContext, TLSHandshakeTimeout: c.MaxDelay(),
 			ForceAttemptHTTP2: true, MaxIdleConnsPerHost: 256, IdleConnTimeout: 50 * time.Second,
-		},
+		}),
 	}
 }
 
@@ -138,19 +139,24 @@ func (s *Service) checkEntries(caller context.Context, p *Prompt) Result {
 }
 
 func (s *Service) ask(ctx context.Context, p *Prompt, entries []wire.Entry) (Result, error) {
-	answer, err := s.post(ctx, s.encode(p, entries))
+	key, err := s.key()
+	if err != nil {
+		return Result{}, fmt.Errorf("%w: %w", Problem("its key cannot be read"), err)
+	}
+	secrets := append(redact.InURL(s.config.URL), key)
+	answer, err := s.post(redact.With(ctx, secrets...), key, s.encode(p, entries))
 	if err != nil {
 		return Result{}, err
 	}
-	return readVerdict(answer, entries)
+	r, err := readVerdict(answer, entries)
+	if r.Reason != "" {
+		r.Reason = secrets.Text(r.Reason)
+	}
+	return r, err
 }
 
 // post follows no redirect.
-func (s *Service) post(ctx context.Context, b body) ([]byte, error) {
-	key, err := s.key()
-	if err != nil {
-		return nil, fmt.Errorf("%w: %w", Problem("its key cannot be read"), err)
-	}
+func (s *Service) post(ctx context.Context, key string, b body) ([]byte, error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, s.endpoint, nil)
 	if err != nil {
 		return nil, err
@@ -160,7 +166,7 @@ func (s *Service) post(ctx context.Context, b body) ([]byte, error) {
 	// The empty Idempotency-Key is not sent. It lets the transport retry on a connection that was closed.
 	req.Header = http.Header{"Content-Type": {"application/json"}, "User-Agent": {"creto"}, "Idempotency-Key": nil}
 	_ = cloudauth.Key(key).Authorize(req, nil, cmp.Or(s.config.KeyHeader, "X-Api-Key")) // a static key cannot fail
-	resp, err := outproxy.RoundTrip(s.transport, req)
+	resp, err := s.transport.RoundTrip(req)
 	if err != nil {
 		return nil, err
 	}

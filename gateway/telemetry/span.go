@@ -17,6 +17,7 @@ import (
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 	"go.opentelemetry.io/otel/trace"
 
+	"github.com/creto-systems/creto/internal/redact"
 	"github.com/creto-systems/creto/meter/genai"
 	"github.com/creto-systems/creto/meter/money"
 )
@@ -36,11 +37,15 @@ func newProvider(ctx context.Context, endpoint string) (*sdktrace.TracerProvider
 	if err != nil {
 		return nil, fmt.Errorf("read OTEL_RESOURCE_ATTRIBUTES: %w", err)
 	}
+	secrets, err := headerSecrets()
+	if err != nil {
+		return nil, err
+	}
 	exporter, err := otlptracehttp.New(ctx, otlptracehttp.WithEndpointURL(u.String()))
 	if err != nil {
 		return nil, fmt.Errorf("create OTLP exporter: %w", err)
 	}
-	return sdktrace.NewTracerProvider(sdktrace.WithBatcher(exporter), sdktrace.WithResource(service)), nil
+	return sdktrace.NewTracerProvider(sdktrace.WithBatcher(redactedExporter{exporter, append(secrets, redact.InURL(endpoint)...)}), sdktrace.WithResource(service)), nil
 }
 
 // recordSpan follows the GenAI semantic conventions. Their Go constants left the semconv module

@@ -20,6 +20,7 @@ import (
 	smithyhttp "github.com/aws/smithy-go/transport/http"
 
 	"github.com/creto-systems/creto/internal/outproxy"
+	"github.com/creto-systems/creto/internal/redact"
 )
 
 // Timeout bounds a request to a token service.
@@ -32,17 +33,25 @@ func LoadAWS(ctx context.Context, options ...func(*config.LoadOptions) error) (a
 		t.Proxy, t.DisableKeepAlives = Route, true
 	})
 	options = append(options, config.WithAPIOptions([]func(*middleware.Stack) error{func(s *middleware.Stack) error {
-		return s.Deserialize.Add(middleware.DeserializeMiddlewareFunc("NameProxy", nameProxy), middleware.After)
+		return s.Deserialize.Add(middleware.DeserializeMiddlewareFunc("Outbound", outbound), middleware.After)
 	}}))
 	return config.LoadDefaultConfig(ctx, append(options, config.WithHTTPClient(client), config.WithLogger(logging.Nop{}))...)
 }
 
-// nameProxy is a middleware because AWS_CA_BUNDLE works only with the SDK's own HTTP client.
-func nameProxy(ctx context.Context, in middleware.DeserializeInput, next middleware.DeserializeHandler) (middleware.DeserializeOutput, middleware.Metadata, error) {
-	proxy, _ := Route(in.Request.(*smithyhttp.Request).Request) // the transport reports the error
+// outbound does the work of [outproxy.Transport]. It is a middleware because AWS_CA_BUNDLE works only
+// with the SDK's own HTTP client.
+func outbound(ctx context.Context, in middleware.DeserializeInput, next middleware.DeserializeHandler) (middleware.DeserializeOutput, middleware.Metadata, error) {
+	req := in.Request.(*smithyhttp.Request).Request
+	proxy, _ := Route(req) // the transport reports the error
 	ctx, explain := outproxy.Watch(ctx, proxy, "https")
 	out, metadata, err := next.HandleDeserialize(ctx, in)
-	return out, metadata, explain(err)
+	if err != nil {
+		return out, metadata, explain(redact.Sent(req).Error(redact.Malformed(err)))
+	}
+	if resp, ok := out.RawResponse.(*smithyhttp.Response); ok {
+		redact.Response(req, resp.Response)
+	}
+	return out, metadata, nil
 }
 
 // NoAWSCredentials reports whether err comes from a machine without credentials, where the chain
@@ -73,4 +82,4 @@ var secretPattern = regexp.MustCompile(`eyJ[\w-]+\.[\w.-]+|(?i:"\w*(token|secret
 
 // Redact removes JWTs and secret JSON fields. The vendors' libraries quote responses, and the output
 // of credential programs, in their errors.
-func Redact(text string) string { return secretPattern.ReplaceAllString(text, "[redacted]") }
+func Redact(text string) string { return secretPattern.ReplaceAllString(text, redact.Mark) }

@@ -25,7 +25,7 @@ const maxSilence = 3*heartbeatInterval + 5*time.Second
 // Conn makes calls to a base URL. It follows no redirect, which could send a token elsewhere.
 type Conn struct {
 	URL       string
-	Transport *http.Transport
+	Transport outproxy.Transport
 }
 
 // Target returns the URL.
@@ -96,7 +96,7 @@ func (c *Conn) Start(ctx context.Context, method string, request any) (*Call, er
 	if deadline, ok := ctx.Deadline(); ok && time.Until(deadline) < 24*time.Hour { // the header has at most 8 digits
 		req.Header.Set("Grpc-Timeout", fmt.Sprintf("%dm", time.Until(deadline).Milliseconds()+1))
 	}
-	resp, err := outproxy.RoundTrip(c.Transport, req)
+	resp, err := c.Transport.RoundTrip(req)
 	if err != nil {
 		return nil, call.end(err)
 	}

@@ -22,6 +22,8 @@ import (
 	"google.golang.org/grpc/test/bufconn"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/wrapperspb"
+
+	"github.com/creto-systems/creto/internal/outproxy"
 )
 
 func detailed() *status.Status {
@@ -84,7 +86,7 @@ func listen(t *testing.T, h http.Handler) *Conn {
 	l := make(pipeListener)
 	server := &http.Server{Handler: h, ReadTimeout: 30 * time.Second, WriteTimeout: time.Minute}
 	go server.Serve(l) //nolint:errcheck // it ends with Close
-	c := &Conn{URL: "http://node", Transport: &http.Transport{DialContext: l.dial}}
+	c := &Conn{URL: "http://node", Transport: outproxy.New(&http.Transport{DialContext: l.dial})}
 	t.Cleanup(func() { _ = errors.Join(c.Close(), server.Close()) })
 	return c
 }

@@ -1,5 +1,6 @@
-// Package outproxy names the outbound proxy in the errors of connections that go through one.
-// Without it, a proxy's refusal reads "Forbidden", as if the server had said so.
+// Package outproxy is the transport of every outbound HTTP request; test/arch checks that. It removes the
+// request's secrets from errors and failed responses. It also names the outbound proxy in errors, because
+// a proxy's refusal would read "Forbidden", as if the server had said so.
 package outproxy
 
 import (
@@ -12,6 +13,8 @@ import (
 	"strings"
 	"sync/atomic"
 	"unicode"
+
+	"github.com/creto-systems/creto/internal/redact"
 )
 
 // Error is a failure to connect through a proxy. The server has not received the request.
@@ -36,13 +39,17 @@ func route(proxy *url.URL, scheme string) string {
 	return fmt.Sprintf("through the proxy %s (%s); check the proxy and the server, or add the host to NO_PROXY", proxy.Host, variable)
 }
 
-// Transport is an [http.Transport] that sends requests with [RoundTrip].
+// Transport is an [http.Transport] whose errors name the proxy and quote no secret.
 type Transport struct{ *http.Transport }
 
-// RoundTrip implements [http.RoundTripper].
-func (t Transport) RoundTrip(req *http.Request) (*http.Response, error) {
-	return RoundTrip(t.Transport, req)
-}
+// New returns the transport that sends requests with t.
+func New(t *http.Transport) Transport { return Transport{t} }
+
+// NewDefault returns a transport with the settings of [http.DefaultTransport] and its own connections.
+func NewDefault() Transport { return Transport{http.DefaultTransport.(*http.Transport).Clone()} }
+
+// Clone returns a transport with the same settings and its own connections.
+func (t Transport) Clone() Transport { return Transport{t.Transport.Clone()} }
 
 // Default returns [http.DefaultTransport] as a [Transport], unless the program has replaced it.
 func Default() http.RoundTripper {
@@ -52,12 +59,45 @@ func Default() http.RoundTripper {
 	return http.DefaultTransport
 }
 
-// RoundTrip sends a request with t. It returns an [*Error] if t cannot connect through its proxy.
-func RoundTrip(t *http.Transport, req *http.Request) (*http.Response, error) {
-	var proxy *url.URL
-	if t.Proxy != nil {
-		proxy, _ = t.Proxy(req) // t reports the error
+// DefaultClient returns the replacement of [http.DefaultClient].
+func DefaultClient() *http.Client { return &http.Client{Transport: Default()} }
+
+// RoundTrip implements [http.RoundTripper]. It returns an [*Error] if it cannot connect through its
+// proxy. It does not touch a successful response.
+func (t Transport) RoundTrip(req *http.Request) (*http.Response, error) {
+	proxy := proxyFor(t.Transport, req)
+	resp, err := send(t.Transport, proxy, req)
+	if err != nil {
+		return nil, withoutSecrets(err, append(redact.Sent(req), secretsOf(proxy)...))
 	}
+	redact.Response(req, resp, secretsOf(proxy)...)
+	return resp, nil
+}
+
+func withoutSecrets(err error, secrets redact.Secrets) error {
+	if e, ok := errors.AsType[*Error](err); ok {
+		return &Error{e.Route, withoutSecrets(e.Err, secrets)}
+	}
+	return secrets.Error(redact.Malformed(err))
+}
+
+func secretsOf(proxy *url.URL) redact.Secrets {
+	if proxy == nil {
+		return nil
+	}
+	return redact.InUser(proxy.User)
+}
+
+// proxyFor returns nil for a direct request.
+func proxyFor(t *http.Transport, req *http.Request) *url.URL {
+	if t.Proxy == nil {
+		return nil
+	}
+	proxy, _ := t.Proxy(req) // t reports the error
+	return proxy
+}
+
+func send(t *http.Transport, proxy *url.URL, req *http.Request) (*http.Response, error) {
 	if proxy == nil {
 		return t.RoundTrip(req)
 	}
@@ -86,6 +126,6 @@ func Watch(ctx context.Context, proxy *url.URL, scheme string) (context.Context,
 		if err == nil || proxy == nil || !connecting.Load() || errors.Is(err, context.Canceled) {
 			return err
 		}
-		return &Error{route(proxy, scheme), err}
+		return &Error{route(proxy, scheme), secretsOf(proxy).Error(err)}
 	}
 }

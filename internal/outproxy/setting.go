@@ -68,7 +68,9 @@ func (p *Proxy) Credentials() string {
 }
 
 // Explain names the proxy in an error.
-func (p *Proxy) Explain(err error) error { return &Error{p.route, err} }
+func (p *Proxy) Explain(err error) error {
+	return &Error{p.route, withoutSecrets(err, secretsOf(p.url))}
+}
 
 // Tunnel asks the proxy at the other end of conn to connect to HOST:PORT. It closes conn if it fails.
 func (p *Proxy) Tunnel(ctx context.Context, conn net.Conn, address string, roots *x509.CertPool) (net.Conn, error) {
@@ -102,18 +104,26 @@ type byteReader struct{ io.Reader }
 func (r byteReader) Read(p []byte) (int, error) { return r.Reader.Read(p[:min(len(p), 1)]) }
 
 // Apply makes t use the proxy, and returns a transport whose errors name it.
-func (p *Proxy) Apply(t *http.Transport) http.RoundTripper {
-	t.Proxy = func(req *http.Request) (*url.URL, error) { return p.choose(req.URL) }
-	return settingTransport{t, p}
+func (p *Proxy) Apply(t Transport) http.RoundTripper {
+	t.Proxy = p.chooseFor
+	return settingTransport{t.RoundTrip, p}
 }
 
+// Relay is Apply for a proxy that passes responses on. It leaves secrets in them to its caller.
+func (p *Proxy) Relay(t *http.Transport) http.RoundTripper {
+	t.Proxy = p.chooseFor
+	return settingTransport{func(req *http.Request) (*http.Response, error) { return send(t, proxyFor(t, req), req) }, p}
+}
+
+func (p *Proxy) chooseFor(req *http.Request) (*url.URL, error) { return p.choose(req.URL) }
+
 type settingTransport struct {
-	base  *http.Transport
+	send  func(*http.Request) (*http.Response, error)
 	proxy *Proxy
 }
 
 func (t settingTransport) RoundTrip(req *http.Request) (*http.Response, error) {
-	resp, err := RoundTrip(t.base, req)
+	resp, err := t.send(req)
 	if e, ok := errors.AsType[*Error](err); ok {
 		return nil, t.proxy.Explain(e.Err)
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/gofrs/flock"
 
 	"github.com/creto-systems/creto/internal/durable"
+	"github.com/creto-systems/creto/internal/outproxy"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 )
@@ -38,7 +39,7 @@ type Config struct {
 	Trust   *verify.Trust
 	Sources []string     // URL prefixes of nodes' read listeners, such as https://node1.example.org:7402
 	Dir     string       // where the head and evidence are kept
-	HTTP    *http.Client // optional: http.DefaultClient
+	HTTP    *http.Client // optional
 	Now     func() time.Time
 	Logger  *slog.Logger
 }
@@ -94,7 +95,7 @@ func Open(cfg Config) (_ *Monitor, err error) {
 		return nil, fmt.Errorf("open monitor: %d nodes to look at", len(cfg.Sources))
 	}
 	if cfg.HTTP == nil {
-		cfg.HTTP = http.DefaultClient
+		cfg.HTTP = outproxy.DefaultClient()
 	}
 	m := &Monitor{cfg: cfg}
 	for _, u := range cfg.Sources {

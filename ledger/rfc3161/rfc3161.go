@@ -14,6 +14,8 @@ import (
 
 	"github.com/digitorus/pkcs7"
 	"github.com/digitorus/timestamp"
+
+	"github.com/creto-systems/creto/internal/redact"
 )
 
 // Bounds of an answer.
@@ -56,21 +58,21 @@ func (a *Authority) Stamp(ctx context.Context, digest [32]byte, random io.Reader
 	if err != nil {
 		return nil, fmt.Errorf("encode time-stamp query: %w", err)
 	}
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, a.URL, bytes.NewReader(query))
+	req, err := http.NewRequestWithContext(redact.With(ctx, redact.InURL(a.URL)...), http.MethodPost, a.URL, bytes.NewReader(query))
 	if err != nil {
-		return nil, fmt.Errorf("ask time-stamp authority: %w", err)
+		return nil, fmt.Errorf("ask time-stamp authority: %w", redact.WithoutURL(err))
 	}
 	req.Header.Set("Content-Type", "application/timestamp-query")
 	req.Header.Set("Accept", "application/timestamp-reply")
 	resp, err := a.Client.Do(req)
 	if err != nil {
-		return nil, fmt.Errorf("ask time-stamp authority: %w", err)
+		return nil, fmt.Errorf("ask time-stamp authority: %w", redact.WithoutURL(err))
 	}
 	defer resp.Body.Close()
 	answer, err := io.ReadAll(io.LimitReader(resp.Body, maxAnswer+1))
 	switch {
 	case err != nil:
-		return nil, fmt.Errorf("ask time-stamp authority: %w", err)
+		return nil, fmt.Errorf("ask time-stamp authority: %w", redact.WithoutURL(err))
 	case resp.StatusCode != http.StatusOK:
 		return nil, fmt.Errorf("%w: %s", ErrRefused, resp.Status)
 	case len(answer) > maxAnswer:

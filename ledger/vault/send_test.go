@@ -19,7 +19,11 @@ func TestVaultErrorCarriesNoToken(t *testing.T) {
 		t.Fatal(err)
 	}
 	req.Header.Set("X-Vault-Token", "hvs.0a1b2c3d4e5f6g7h")
-	err = (&KEK{client: server.Client()}).send(req, nil)
+	k, err := New(Config{Address: server.URL, Key: "creto", Version: 1, TokenFile: "unread"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	err = k.send(req, nil)
 	if want := "bad token [redacted]"; err == nil || !strings.Contains(err.Error(), want) {
 		t.Errorf("got %v, want %q", err, want)
 	}

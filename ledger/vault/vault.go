@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/internal/loopback"
+	"github.com/creto-systems/creto/internal/outproxy"
 	"github.com/creto-systems/creto/internal/pemfile"
 	"github.com/creto-systems/creto/internal/redact"
 	"github.com/creto-systems/creto/internal/secretfile"
@@ -93,7 +94,7 @@ func New(cfg Config) (*KEK, error) {
 	k := &KEK{
 		cfg: cfg, id: keyring.NewID("vault", cfg.Namespace, cfg.Mount, cfg.Key, fmt.Sprint(cfg.Version)),
 		client: &http.Client{
-			Timeout: cfg.Timeout, Transport: &http.Transport{TLSClientConfig: conf, MaxIdleConnsPerHost: 4, ForceAttemptHTTP2: true},
+			Timeout: cfg.Timeout, Transport: outproxy.New(&http.Transport{TLSClientConfig: conf, MaxIdleConnsPerHost: 4, ForceAttemptHTTP2: true}),
 			CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }, // the token is for one host
 		},
 	}
@@ -167,7 +168,7 @@ func (k *KEK) call(op string, in *request) (*response, error) {
 	}
 	out := new(response)
 	// A KEK has no caller's context: the client's timeout bounds the call.
-	err = k.send(req, out)
+	err = k.send(req.WithContext(redact.With(req.Context(), in.Plaintext)), out)
 	if e, ok := errors.AsType[*statusError](err); ok && op == "decrypt" && e.code == http.StatusBadRequest && foreign(e.message) {
 		return nil, keyring.ErrUnwrap
 	}
@@ -229,7 +230,6 @@ func (k *KEK) send(req *http.Request, out any) error {
 		return err
 	}
 	if resp.StatusCode != http.StatusOK {
-		raw = redact.Secrets{req.Header.Get("X-Vault-Token")}.Bytes(raw)
 		var failure struct{ Errors []string }
 		_ = json.Unmarshal(raw, &failure) // a proxy's response has no messages
 		return &statusError{resp.StatusCode, strings.Join(strings.Fields(strings.Join(failure.Errors, "; ")), " ")}

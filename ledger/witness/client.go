@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/creto-systems/creto/internal/redact"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 )
@@ -66,14 +67,14 @@ type Client struct {
 // seconds. The error is a *ConflictError or *RefusedError, matches ErrAnswer, or is that of the transport.
 func (c *Client) Add(ctx context.Context, old uint64, path []nhi.Digest, note *verify.Note) (verify.NoteSignature, int64, error) {
 	var none verify.NoteSignature
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, c.URL+addCheckpoint, bytes.NewReader(request(old, path, note)))
+	req, err := http.NewRequestWithContext(redact.With(ctx, redact.InURL(c.URL)...), http.MethodPost, c.URL+addCheckpoint, bytes.NewReader(request(old, path, note)))
 	if err != nil {
-		return none, 0, fmt.Errorf("ask witness: %w", err)
+		return none, 0, fmt.Errorf("ask witness: %w", redact.WithoutURL(err))
 	}
 	req.Header.Set("Content-Type", "text/plain; charset=utf-8")
 	resp, err := c.HTTP.Do(req)
 	if err != nil {
-		return none, 0, fmt.Errorf("ask witness: %w", err)
+		return none, 0, fmt.Errorf("ask witness: %w", redact.WithoutURL(err))
 	}
 	defer resp.Body.Close()
 	body, err := io.ReadAll(io.LimitReader(resp.Body, maxAnswer+1))

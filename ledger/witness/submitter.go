@@ -59,7 +59,7 @@ type Config struct {
 	Path    string // file of what must survive a restart
 	// Share hands a witnessed checkpoint to the other nodes; what it cannot hand over, it is asked to again. Optional.
 	Share  func(ctx context.Context, note []byte) error
-	HTTP   http.RoundTripper // optional: http.DefaultTransport
+	HTTP   http.RoundTripper // optional
 	Now    func() time.Time
 	Logger *slog.Logger
 

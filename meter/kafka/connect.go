@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"strings"
+	"sync/atomic"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sasl"
@@ -17,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"github.com/creto-systems/creto/internal/pemfile"
+	"github.com/creto-systems/creto/internal/redact"
 )
 
 // SASL mechanisms.
@@ -50,7 +52,7 @@ func (c *Config) security() string {
 	return transport + ", " + cmp.Or(c.mechanism(), "no SASL")
 }
 
-func (c *Config) securityOptions() ([]kgo.Opt, error) {
+func (c *Config) securityOptions(secrets *credentials) ([]kgo.Opt, error) {
 	var opts []kgo.Opt
 	if c.usesTLS() {
 		config, err := c.tlsConfig()
@@ -60,7 +62,7 @@ func (c *Config) securityOptions() ([]kgo.Opt, error) {
 		opts = append(opts, kgo.DialTLSConfig(config))
 	}
 	if c.mechanism() != "" {
-		m, err := c.sasl()
+		m, err := c.sasl(secrets)
 		if err != nil {
 			return nil, err
 		}
@@ -99,7 +101,17 @@ func (c *Config) tlsConfig() (*tls.Config, error) {
 	return config, nil
 }
 
-func (c *Config) sasl() (sasl.Mechanism, error) {
+// credentials are what a broker can quote in an error.
+type credentials struct {
+	password string
+	token    atomic.Pointer[string] // the last one that was sent
+}
+
+func (c *credentials) hide(err error) error {
+	return redact.Secrets{c.password, *cmp.Or(c.token.Load(), new(""))}.Error(err)
+}
+
+func (c *Config) sasl(secrets *credentials) (sasl.Mechanism, error) {
 	var m sasl.Mechanism
 	switch c.mechanism() {
 	case Plain:
@@ -114,6 +126,7 @@ func (c *Config) sasl() (sasl.Mechanism, error) {
 		}
 		return oauth.Oauth(func(context.Context) (oauth.Auth, error) {
 			token, err := c.Token()
+			secrets.token.Store(&token)
 			return oauth.Auth{Token: token}, err
 		}), nil
 	default:
@@ -130,7 +143,7 @@ func (c *Config) sasl() (sasl.Mechanism, error) {
 func (s *Sink) Ping(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, s.pingTimeout)
 	defer cancel()
-	err := s.client.Ping(ctx)
+	err := s.secrets.hide(s.client.Ping(ctx))
 	if err == nil {
 		return nil
 	}

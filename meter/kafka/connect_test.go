@@ -153,7 +153,7 @@ func TestOAuthBearer(t *testing.T) {
 		case *kmsg.SASLAuthenticateRequest:
 			resp := req.ResponseKind().(*kmsg.SASLAuthenticateResponse)
 			if !strings.Contains(string(req.SASLAuthBytes), "\x01auth=Bearer valid\x01") {
-				resp.ErrorCode = kerr.SaslAuthenticationFailed.Code
+				resp.ErrorCode, resp.ErrorMessage = kerr.SaslAuthenticationFailed.Code, new("refused "+string(req.SASLAuthBytes))
 			}
 			return resp, nil, true
 		}
@@ -161,8 +161,8 @@ func TestOAuthBearer(t *testing.T) {
 	})
 	for token, want := range map[string]error{"valid": nil, "expired": kerr.SaslAuthenticationFailed} {
 		c := Config{Mechanism: OAuthBearer, Token: func() (string, error) { return token, nil }}
-		if err := deliver(t, broker, c); !errors.Is(err, want) {
-			t.Errorf("token %q: got %v, want %v", token, err, want)
+		if err := deliver(t, broker, c); !errors.Is(err, want) || err != nil && !strings.Contains(err.Error(), "Bearer [redacted]") {
+			t.Errorf("token %q: got %v, want %v without the token", token, err, want)
 		}
 	}
 }

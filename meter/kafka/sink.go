@@ -50,10 +50,11 @@ type Config struct {
 
 // Sink writes records. Put is called from one goroutine; Run and Flush may run beside it.
 type Sink struct {
-	client *kgo.Client
-	config *Config
-	next   atomic.Uint64 // behind the last record that was put
-	failed atomic.Pointer[error]
+	client  *kgo.Client
+	config  *Config
+	secrets *credentials
+	next    atomic.Uint64 // behind the last record that was put
+	failed  atomic.Pointer[error]
 
 	interrupted                atomic.Bool   // a Put was canceled, so later records would leave a gap
 	acknowledged               atomic.Uint64 // number of records
@@ -70,7 +71,8 @@ func Open(c Config) (*Sink, error) {
 	if err != nil {
 		return nil, err
 	}
-	opts, err := c.securityOptions()
+	secrets := &credentials{password: c.Secret}
+	opts, err := c.securityOptions(secrets)
 	if err != nil {
 		return nil, err
 	}
@@ -80,7 +82,8 @@ func Open(c Config) (*Sink, error) {
 	if m := c.mechanism(); !c.usesTLS() && (m == Plain || m == OAuthBearer) {
 		c.Logf("warning: %s without TLS sends the credentials to kafka unencrypted", m)
 	}
-	s := &Sink{config: &c, saved: next, pingTimeout: pingTimeout, stallInterval: stallInterval}
+	s := &Sink{config: &c, secrets: secrets, saved: next, pingTimeout: pingTimeout, stallInterval: stallInterval}
+	s.connectErrors.secrets = secrets
 	s.next.Store(next)
 	s.client, err = kgo.NewClient(append(opts,
 		kgo.SeedBrokers(c.Brokers...), kgo.DefaultProduceTopic(c.Topic), kgo.AllowAutoTopicCreation(), kgo.RequiredAcks(kgo.AllISRAcks()),
@@ -153,7 +156,7 @@ func (s *Sink) Put(ctx context.Context, index uint64, key, value []byte) error {
 		if errors.Is(err, kerr.UnknownTopicOrPartition) {
 			err = fmt.Errorf("topic %q does not exist and the brokers did not create it: %w", s.config.Topic, err)
 		}
-		err = fmt.Errorf("hand leaf %d to kafka: %w", index, err)
+		err = fmt.Errorf("hand leaf %d to kafka: %w", index, s.secrets.hide(err))
 		s.failed.CompareAndSwap(nil, &err)
 	})
 	if !detach() {

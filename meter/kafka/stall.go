@@ -12,12 +12,15 @@ import (
 )
 
 // connectErrors keeps the last failure to connect, which the client retries without reporting it.
-type connectErrors struct{ last atomic.Pointer[string] }
+type connectErrors struct {
+	secrets *credentials
+	last    atomic.Pointer[string]
+}
 
 // OnBrokerConnect implements kgo.HookBrokerConnect.
 func (h *connectErrors) OnBrokerConnect(broker kgo.BrokerMetadata, _ time.Duration, _ net.Conn, err error) {
 	if err != nil {
-		h.last.Store(new(fmt.Sprintf("broker %s: %v", net.JoinHostPort(broker.Host, strconv.Itoa(int(broker.Port))), err)))
+		h.last.Store(new(fmt.Sprintf("broker %s: %v", net.JoinHostPort(broker.Host, strconv.Itoa(int(broker.Port))), h.secrets.hide(err))))
 	}
 }
 

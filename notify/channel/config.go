@@ -78,11 +78,6 @@ type Secrets struct {
 	WebhookURL    string `json:"webhook_url,omitempty"`   // Teams; its query authorizes the post
 }
 
-// All returns every secret, including the empty ones.
-func (s Secrets) All() []string {
-	return []string{s.Password, s.BotToken, s.SigningSecret, s.ClientSecret, s.AppToken, s.WebhookURL}
-}
-
 // Config is the JSON addendum of a channel.set event.
 type Config struct {
 	Settings Settings `json:"settings"`

@@ -30,6 +30,8 @@ const (
 type Process struct {
 	Command *exec.Cmd
 	Logf    func(format string, args ...any)
+	// Quote, if set, returns what to log of skipped output. That can be nothing.
+	Quote func(text []byte) []byte
 }
 
 // Connect starts the server.
@@ -52,7 +54,7 @@ func (p *Process) Connect(context.Context) (mcp.Connection, error) {
 	c.close = sync.OnceValue(c.stop)
 	go func() {
 		defer close(c.drained)
-		c.readErr = scanMessages(stdout, p.Logf, func(msg jsonrpc.Message) {
+		c.readErr = scanMessages(stdout, p.skip, func(msg jsonrpc.Message) {
 			select {
 			case c.messages <- msg:
 			case <-c.closed:
@@ -119,13 +121,18 @@ func (c *processConn) stop() error {
 	return err
 }
 
-// scanMessages passes on a server's messages and logs its other lines. It returns io.EOF at the end.
-func scanMessages(r io.Reader, logf func(string, ...any), deliver func(jsonrpc.Message)) error {
-	skip := func(text []byte) {
-		if len(text) > 0 {
-			logf("the server's standard output must contain only JSON-RPC messages with IDs; skipped %.500q", text)
-		}
+// skip logs output that is not a message.
+func (p *Process) skip(text []byte) {
+	if len(text) > 0 && p.Quote != nil {
+		text = p.Quote(text)
 	}
+	if len(text) > 0 {
+		p.Logf("the server's standard output must contain only JSON-RPC messages with IDs; skipped %.500q", text)
+	}
+}
+
+// scanMessages passes on a server's messages and skips its other lines. It returns io.EOF at the end.
+func scanMessages(r io.Reader, skip func([]byte), deliver func(jsonrpc.Message)) error {
 	lines := bufio.NewScanner(r)
 	lines.Buffer(make([]byte, 64<<10), MaxMessage)
 	var indented []byte // the start of a message that is printed on several lines

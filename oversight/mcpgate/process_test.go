@@ -29,7 +29,8 @@ const noisyOutput = `Server 1.2 is ready
 func TestScanMessagesSkipsOtherOutput(t *testing.T) {
 	var ids []int64
 	var logs []string
-	err := scanMessages(strings.NewReader(noisyOutput), func(format string, args ...any) { logs = append(logs, fmt.Sprintf(format, args...)) },
+	p := &Process{Logf: func(format string, args ...any) { logs = append(logs, fmt.Sprintf(format, args...)) }}
+	err := scanMessages(strings.NewReader(noisyOutput), p.skip,
 		func(msg jsonrpc.Message) { ids = append(ids, msg.(*jsonrpc.Response).ID.Raw().(int64)) })
 	if diff := cmp.Diff([]int64{1, 2, 3, 4, 5, 6}, ids); diff != "" || err != io.EOF {
 		t.Errorf("got %v and these IDs (-want +got):\n%s", err, diff)
@@ -43,7 +44,7 @@ func FuzzScanMessages(f *testing.F) {
 	f.Add(noisyOutput)
 	f.Fuzz(func(t *testing.T, output string) {
 		var last jsonrpc.Message
-		_ = scanMessages(strings.NewReader(output+"\n"+`{"jsonrpc":"2.0","method":"last"}`), func(string, ...any) {}, func(msg jsonrpc.Message) { last = msg })
+		_ = scanMessages(strings.NewReader(output+"\n"+`{"jsonrpc":"2.0","method":"last"}`), func([]byte) {}, func(msg jsonrpc.Message) { last = msg })
 		if req, ok := last.(*jsonrpc.Request); !ok || req.Method != "last" {
 			t.Fatalf("got %v, want the message after the output", last)
 		}

@@ -25,6 +25,7 @@ import (
 
 	"github.com/creto-systems/creto/access/connection"
 	"github.com/creto-systems/creto/internal/ctxtime"
+	"github.com/creto-systems/creto/internal/outproxy"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/oversight/toolcheck"
 )
@@ -87,7 +88,7 @@ type Gateway struct {
 func New(ctx context.Context, stateDir string, o Options) *Gateway {
 	g := &Gateway{
 		Options: o, lasting: context.WithoutCancel(ctx), stateDir: stateDir, sessions: map[sessionKey]*session{}, metrics: newMetrics(),
-		upstream: chargedTransport{http.DefaultTransport.(*http.Transport).Clone()},
+		upstream: chargedTransport{outproxy.NewDefault()},
 	}
 	g.upstream.MaxIdleConnsPerHost = 64
 	g.stopping, g.stop = context.WithCancel(g.lasting)

@@ -129,17 +129,17 @@ func (c chargedConnection) Read(ctx context.Context) (jsonrpc.Message, error) {
 }
 
 // chargedTransport charges the calls to HTTP servers, and their responses as they arrive.
-type chargedTransport struct{ *http.Transport }
+type chargedTransport struct{ outproxy.Transport }
 
 func (t chargedTransport) RoundTrip(req *http.Request) (*http.Response, error) {
 	ctx := req.Context()
 	call, ok := ctx.Value(outgoingKey{}).(*outgoing)
 	if !ok || !call.id.IsValid() || call.method == listenMethod { // a subscription stays open, but keeps nothing
-		return outproxy.RoundTrip(t.Transport, req)
+		return t.Transport.RoundTrip(req)
 	}
 	m := ctx.Value(memoryKey{}).(*sessionMemory)
 	sent, request, charge := m.hold(max(req.ContentLength, 0)), m.request(call.id), &responseCharge{memory: m}
-	resp, err := outproxy.RoundTrip(t.Transport, req)
+	resp, err := t.Transport.RoundTrip(req)
 	if err != nil {
 		sent.Close()
 		return nil, err

@@ -3,15 +3,14 @@ package mcpgateway
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
-	"strings"
 
 	"github.com/modelcontextprotocol/go-sdk/jsonrpc"
 	"github.com/modelcontextprotocol/go-sdk/oauthex"
 
-	"github.com/creto-systems/creto/internal/redact"
 	"github.com/creto-systems/creto/oversight/mcpgate"
 )
 
@@ -24,6 +23,8 @@ type refusedError struct {
 	cause       error          // for the log; it may be nil
 	answer      *jsonrpc.Error // the server's own, if it gave one
 	endsSession bool
+	status      int   // of the HTTP response, if there was one
+	code        int64 // of the JSON-RPC error in it, or 0
 }
 
 func (e *refusedError) Error() string {
@@ -31,6 +32,17 @@ func (e *refusedError) Error() string {
 		return e.reason
 	}
 	return fmt.Sprintf("%s: %v", e.reason, e.cause)
+}
+
+// withoutText describes a refusal without the server's words, which can also be in the reason.
+func (e *refusedError) withoutText() error {
+	switch {
+	case e.status == 0:
+		return e
+	case e.code != 0:
+		return fmt.Errorf("the MCP server answered HTTP %d with the JSON-RPC error %d", e.status, e.code)
+	}
+	return fmt.Errorf("the MCP server answered HTTP %d", e.status)
 }
 
 // response returns the answer to the refused request. Clients show only a tool's result to the model.
@@ -47,11 +59,6 @@ func (e *refusedError) response(req *jsonrpc.Request) *jsonrpc.Response {
 	})}
 }
 
-// serverText is the body of a refusal, which can quote the request.
-type serverText string
-
-func (t serverText) Error() string { return string(t) }
-
 // lostError is mcpgate.ErrNoResponse with a cause that the caller may see.
 type lostError struct{ reason string }
 
@@ -66,13 +73,12 @@ func failure(server *ServerConfig, resp *http.Response, key string) error {
 		return nil
 	}
 	defer resp.Body.Close()
-	text, err := io.ReadAll(io.LimitReader(resp.Body, maxRefusalText+1))
-	if err != nil || len(text) > maxRefusalText { // a part of the key could remain
-		text = []byte("(body omitted)")
-	}
-	text = server.secrets(key).Bytes(bytes.TrimSpace(text))
-	e := &refusedError{cause: serverText(text)}
+	text, _ := io.ReadAll(io.LimitReader(resp.Body, maxRefusalText)) // a part is enough for the log
 	answer := protocolError(text)
+	e := &refusedError{cause: errors.New(string(bytes.TrimSpace(text))), status: status}
+	if answer != nil {
+		e.code = answer.Code
+	}
 	switch status {
 	case http.StatusUnauthorized, http.StatusForbidden:
 		e.reason = authProblem(server, resp, key)
@@ -82,7 +88,7 @@ func failure(server *ServerConfig, resp *http.Response, key string) error {
 		// The path of a server's URL can be a secret.
 		target := "another address"
 		if u, err := resp.Location(); err == nil {
-			if target, e.cause = "another URL at "+u.Host, fmt.Errorf("its target is %s", u); u.String() == server.URL+"/" {
+			if target, e.cause = "another URL at "+server.secrets(key).Text(u.Host), errors.New("its target is "+server.secrets(key).Text(u.Redacted())); u.String() == server.URL+"/" {
 				target = "its URL with a final slash"
 			}
 		}
@@ -91,7 +97,7 @@ func failure(server *ServerConfig, resp *http.Response, key string) error {
 		http.StatusUnsupportedMediaType, http.StatusMisdirectedRequest:
 		// Many servers answer 400 for a session that they have lost, although MCP specifies 404.
 		e.endsSession = resp.Request.Header.Get(sessionHeader) != "" && (status == http.StatusNotFound || status == http.StatusBadRequest)
-		e.reason = fmt.Sprintf("the MCP server refused the request (HTTP %d %s); the gateway's log has its answer", status, http.StatusText(status))
+		e.reason = fmt.Sprintf("the MCP server refused the request (HTTP %d %s)", status, http.StatusText(status))
 		if e.endsSession {
 			e.reason = fmt.Sprintf("the MCP server refused the session (HTTP %d); reconnect to start a new one", status)
 		} else {
@@ -121,7 +127,7 @@ func authProblem(server *ServerConfig, resp *http.Response, key string) string {
 	cause := fmt.Sprintf("HTTP %d", resp.StatusCode)
 	for _, name := range []string{"error", "error_description", "scope"} {
 		if value := params[name]; value != "" {
-			cause += fmt.Sprintf(", %s %.128q", name, server.secrets(key).Text(value))
+			cause += fmt.Sprintf(", %s %.128q", name, value)
 		}
 	}
 	switch {
@@ -135,9 +141,4 @@ func authProblem(server *ServerConfig, resp *http.Response, key string) string {
 		return "the MCP server requires a key (" + cause + "); ask the gateway's operator to set key_file"
 	}
 	return "the MCP server refused the gateway's key (" + cause + "); ask the gateway's operator to check it"
-}
-
-// secrets returns the keys in a server's URL, and the value of its credential's header.
-func (s *ServerConfig) secrets(key string) redact.Secrets {
-	return append(redact.InURL(s.URL), strings.TrimPrefix(key, "Bearer "))
 }

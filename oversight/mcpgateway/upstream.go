@@ -11,6 +11,7 @@ import (
 	"maps"
 	"net/http"
 	"net/http/httptrace"
+	"net/url"
 	"os/exec"
 	"path/filepath"
 	"strings"
@@ -33,6 +34,11 @@ const (
 	reconnectDelay      = 2 * time.Second
 )
 
+var (
+	errNoSession   = errors.New("the server has no session")
+	errInvalidData = errors.New("its response broke off or is not valid MCP")
+)
+
 // transport prepares one session's connection to a server. Secrets are read for each process and
 // each HTTP request, so that they can be replaced while the gateway runs.
 func (g *Gateway) transport(keys *credentials, stateless bool, logf func(string, ...any)) (mcp.Transport, error) {
@@ -52,9 +58,9 @@ func (g *Gateway) transport(keys *credentials, stateless bool, logf func(string,
 		return nil, fmt.Errorf("command: %w", err)
 	}
 	cmd := exec.Command(program, s.Command[1:]...)
-	cmd.Dir, cmd.Stderr = s.dir, g.Stderr
+	cmd.Dir = s.dir
 	cmd.Env, err = s.environment()
-	return &mcpgate.Process{Command: cmd, Logf: logf}, err
+	return &process{command: cmd, secrets: s.processSecrets(cmd.Env), stderr: g.Stderr, logf: logf}, err
 }
 
 // remote is the transport and connection of a Streamable HTTP server. The SDK's transport carries the
@@ -69,6 +75,8 @@ type remote struct {
 	stateless bool
 	failures  prometheus.Counter
 
+	url      *url.URL
+	sent     sentKeys
 	client   *http.Client
 	version  atomic.Pointer[string] // negotiated
 	open     context.Context        // ends on Close
@@ -106,7 +114,10 @@ func (r *remote) describe(ctx context.Context, msg jsonrpc.Message) *outgoing {
 func (r *remote) Connect(ctx context.Context) (_ mcp.Connection, err error) {
 	// A redirect would take the key and the arguments to a URL that is not configured.
 	r.client = &http.Client{Transport: r, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
-	transport := &mcp.StreamableClientTransport{Endpoint: r.server.URL, HTTPClient: r.client, MaxEventSize: mcpgate.MaxMessage}
+	if r.url, err = url.Parse(r.server.URL); err != nil {
+		return nil, redact.WithoutURL(err)
+	}
+	transport := &mcp.StreamableClientTransport{Endpoint: r.origin(), HTTPClient: r.client, MaxEventSize: mcpgate.MaxMessage}
 	if r.Connection, err = transport.Connect(ctx); err != nil {
 		return nil, err
 	}
@@ -128,18 +139,16 @@ func (r *remote) Connect(ctx context.Context) (_ mcp.Connection, err error) {
 	return r, nil
 }
 
+// origin stands for the server's URL until send, because the errors of the SDK and of the HTTP client
+// quote their URL, which can have a key.
+func (r *remote) origin() string { return r.url.Scheme + "://" + r.url.Host }
+
 func (r *remote) inspect(resp *jsonrpc.Response) {
 	if cancel, ok := r.calls.LoadAndDelete(resp.ID); ok {
 		time.AfterFunc(time.Second, cancel.(context.CancelFunc)) // a stream that ends by itself keeps its connection
 	}
-	switch failure, fromServer := resp.Error.(*jsonrpc.Error); {
-	case fromServer:
-		secrets := r.secrets()
-		failure.Message, failure.Data = secrets.Text(failure.Message), secrets.Bytes(failure.Data)
-	case resp.Error != nil:
+	if _, fromServer := resp.Error.(*jsonrpc.Error); resp.Error != nil && !fromServer {
 		resp.Error = r.lost(resp.Error)
-	case bytes.Contains(resp.Result, []byte(`"isError"`)) && string(mcpgate.ParseObject(resp.Result)["isError"]) == "true":
-		resp.Result = r.secrets().Bytes(resp.Result)
 	}
 	if !r.stateless && r.version.Load() == nil { // the first result is that of initialize
 		if version := mcpgate.ParseObject(resp.Result).Text("protocolVersion"); version != "" {
@@ -153,7 +162,7 @@ func (r *remote) inspect(resp *jsonrpc.Response) {
 func (r *remote) lost(err error) error {
 	if r.open.Err() == nil {
 		r.failures.Inc()
-		r.logf("the MCP server did not answer: %v", r.redact(err))
+		r.logf("the MCP server did not answer: %v", r.loggable(err))
 	}
 	if lost, ok := errors.AsType[*lostError](err); ok {
 		return lost
@@ -161,12 +170,24 @@ func (r *remote) lost(err error) error {
 	return mcpgate.ErrNoResponse
 }
 
-func (r *remote) secrets() redact.Secrets {
-	_, key, _ := r.server.credential() // a key that cannot be read was not sent
-	return r.server.secrets(key)
+// loggable returns the part of an error that quotes nothing of a response. The SDK's errors can quote one,
+// and with it a tool's arguments or result.
+func (r *remote) loggable(err error) error {
+	if failed, ok := errors.AsType[*url.Error](err); ok {
+		if refused, ok := errors.AsType[*refusedError](failed); ok {
+			return refused.withoutText()
+		}
+		return failed.Err
+	}
+	for _, known := range []error{io.EOF, errNoSession, mcp.ErrConnectionClosed, context.Canceled, context.DeadlineExceeded} {
+		if errors.Is(err, known) {
+			return known
+		}
+	}
+	return errInvalidData
 }
 
-func (r *remote) redact(err error) error { return errors.New(r.secrets().Text(err.Error())) }
+func (r *remote) secrets() redact.Secrets { return r.server.secrets(r.sent.all()...) }
 
 func (r *remote) RoundTrip(req *http.Request) (*http.Response, error) {
 	out, ok := req.Context().Value(outgoingKey{}).(*outgoing)
@@ -197,7 +218,10 @@ func (r *remote) send(req *http.Request, out *outgoing, rejected string) (_ *htt
 		return nil, "", refused
 	}
 	var connected atomic.Bool
-	req = req.Clone(httptrace.WithClientTrace(req.Context(), &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }}))
+	r.sent.add(key)
+	ctx := redact.With(req.Context(), r.server.secrets(key)...)
+	req = req.Clone(httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }}))
+	req.URL = r.url
 	maps.Copy(req.Header, out.params)
 	if key != "" {
 		req.Header.Set(header, key)
@@ -232,9 +256,9 @@ func (r *remote) deliver(msg jsonrpc.Message) {
 func (r *remote) Read(ctx context.Context) (jsonrpc.Message, error) {
 	select {
 	case msg := <-r.messages:
-		return msg, nil
+		return withoutSecrets(msg, r.secrets), nil
 	case <-r.open.Done():
-		return nil, r.redact(context.Cause(r.open))
+		return nil, r.loggable(context.Cause(r.open))
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
@@ -266,7 +290,7 @@ func (r *remote) Write(ctx context.Context, msg jsonrpc.Message) error {
 	ctx, cancel := context.WithTimeout(context.WithValue(ctx, outgoingKey{}, out), notificationTimeout)
 	defer cancel()
 	if err := r.Connection.Write(ctx, msg); err != nil {
-		return r.redact(err)
+		return r.loggable(err)
 	}
 	if ok && req.Method == "notifications/initialized" {
 		r.listen.Do(func() { go r.followEvents() })
@@ -292,25 +316,26 @@ func (r *remote) call(ctx context.Context, req *jsonrpc.Request) {
 	refused, ok := errors.AsType[*refusedError](err)
 	if ok {
 		if refused.cause != nil && req.Method != discoverMethod { // older servers refuse that
-			if text, ok := refused.cause.(serverText); ok {
-				refused.cause = errors.New(redact.Quotes(string(text), req.Params))
-			}
 			r.failures.Inc()
-			r.logf("%s failed: %v", req.Method, r.redact(refused))
+			if hasUserData(req) {
+				r.logf("%s failed: %v", req.Method, refused.withoutText())
+			} else {
+				r.logf("%s failed: %v", req.Method, refused)
+			}
 		}
 		r.deliver(refused.response(req))
 	} else {
 		r.deliver(&jsonrpc.Response{ID: req.ID, Error: r.lost(err)})
 	}
 	if req.Method == "initialize" || ok && refused.endsSession {
-		r.stop(errors.New("the server has no session"))
+		r.stop(errNoSession)
 	}
 }
 
 func (r *remote) Close() error {
 	defer r.stop(io.EOF)
 	if err := r.Connection.Close(); err != nil {
-		return r.redact(err)
+		return r.loggable(err)
 	}
 	return nil
 }
@@ -328,7 +353,7 @@ func (r *remote) followEvents() {
 
 // readEvents reads one event stream, and reports whether to open another.
 func (r *remote) readEvents() bool {
-	req, err := http.NewRequestWithContext(r.open, http.MethodGet, r.server.URL, nil)
+	req, err := http.NewRequestWithContext(r.open, http.MethodGet, r.origin(), nil)
 	if err != nil {
 		return false
 	}

@@ -3,6 +3,7 @@ package mcpgateway
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -13,6 +14,8 @@ import (
 	"testing"
 
 	"github.com/modelcontextprotocol/go-sdk/jsonrpc"
+
+	"github.com/creto-systems/creto/internal/outproxy"
 )
 
 // TestRemoteFailures checks that a call "did not run" only if that is certain.
@@ -56,7 +59,7 @@ func TestRemoteFailures(t *testing.T) {
 			defer server.Close()
 			config := &ServerConfig{URL: server.URL, KeyFile: filepath.Join(t.TempDir(), "key")}
 			keys := &credentials{server: config, callers: new(callers)}
-			r := &remote{server: config, keys: keys, failures: newMetrics().serverFailures.WithLabelValues("s"), base: &http.Transport{DisableKeepAlives: true}, logf: func(format string, args ...any) {
+			r := &remote{server: config, keys: keys, failures: newMetrics().serverFailures.WithLabelValues("s"), base: outproxy.New(&http.Transport{DisableKeepAlives: true}), logf: func(format string, args ...any) {
 				if line := fmt.Sprintf(format, args...); strings.Contains(line, "secret") {
 					t.Errorf("got the key in the log: %s", line)
 				}
@@ -107,6 +110,7 @@ func TestServerErrorsCarryNoKeyAndLogsNoArguments(t *testing.T) {
 		"plain refusal":    {404, "Cannot POST QUOTE"},
 		"JSON-RPC refusal": {400, rpcError},
 		"redirect":         {307, ""},
+		"not JSON":         {200, "QUOTE"},
 		"JSON-RPC error":   {200, rpcError},
 		"failed tool":      {200, `{"jsonrpc":"2.0","id":1,"result":{"isError":true,"content":[{"type":"text","text":"QUOTE"}]}}`},
 	} {
@@ -116,15 +120,15 @@ func TestServerErrorsCarryNoKeyAndLogsNoArguments(t *testing.T) {
 					w.Header().Set("Location", "https://moved.example.com"+r.RequestURI)
 					w.Header().Set("Content-Type", "application/json")
 					w.WriteHeader(c.status)
-					fmt.Fprint(w, strings.ReplaceAll(c.body, "QUOTE", r.RequestURI+" for "+argument))
+					fmt.Fprint(w, strings.ReplaceAll(c.body, "QUOTE", r.RequestURI+" for "+strings.ToUpper(argument)))
 				}))
 				defer server.Close()
 				config := &ServerConfig{URL: server.URL + path}
 				r := &remote{
-					server: config, keys: &credentials{server: config, callers: new(callers)}, base: &http.Transport{DisableKeepAlives: true},
+					server: config, keys: &credentials{server: config, callers: new(callers)}, base: outproxy.New(&http.Transport{DisableKeepAlives: true}),
 					failures: newMetrics().serverFailures.WithLabelValues("s"),
 					logf: func(format string, args ...any) {
-						if line := fmt.Sprintf(format, args...); strings.Contains(line, key) || strings.Contains(line, argument) {
+						if line := fmt.Sprintf(format, args...); strings.Contains(line, key) || strings.Contains(line, strings.ToUpper(argument)) {
 							t.Errorf("got a key or an argument in the log: %s", line)
 						}
 					},
@@ -139,7 +143,9 @@ func TestServerErrorsCarryNoKeyAndLogsNoArguments(t *testing.T) {
 					t.Fatal(err)
 				}
 				msg, err := r.Read(t.Context())
-				if err != nil {
+				if name == "not JSON" && errors.Is(err, errInvalidData) { // it ends the session, and is logged
+					return
+				} else if err != nil {
 					t.Fatal(err)
 				}
 				got, err := jsonrpc.EncodeMessage(msg)

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/creto-systems/creto/internal/outproxy"
 	"github.com/creto-systems/creto/oversight/hook"
 	"github.com/creto-systems/creto/oversight/mcpgate"
 	"github.com/creto-systems/creto/sandbox/kind"
@@ -52,7 +53,7 @@ func (s *Session) findServers(ctx context.Context) []File {
 	}
 	token, err := s.hooks.ActionToken(ctx)
 	if err == nil {
-		transport := &http.Transport{DialContext: g.cfg.Dial, TLSClientConfig: &tls.Config{RootCAs: g.pool()}, DisableKeepAlives: true}
+		transport := outproxy.New(&http.Transport{DialContext: g.cfg.Dial, TLSClientConfig: &tls.Config{RootCAs: g.pool()}, DisableKeepAlives: true})
 		s.servers, err = mcpgate.ListServers(ctx, g.clusterURL().String(), listTimeout, func(req *http.Request) (*http.Response, error) {
 			req.Header.Set("Authorization", "Bearer "+string(token))
 			return transport.RoundTrip(req)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/internal/lazy/regexp"
+	"github.com/creto-systems/creto/internal/outproxy"
 	"github.com/creto-systems/creto/internal/publicaddr"
 )
 
@@ -33,9 +34,9 @@ func (s Settings) ImageTransport() (http.RoundTripper, error) {
 	if err != nil || g.outbound == nil {
 		return nil, err
 	}
-	return g.outbound.Apply(&http.Transport{
+	return g.outbound.Apply(outproxy.New(&http.Transport{
 		DialContext: g.cfg.Dial, TLSClientConfig: &tls.Config{RootCAs: g.pool()}, TLSHandshakeTimeout: greetingTimeout, IdleConnTimeout: idleTimeout,
-	}), nil
+	})), nil
 }
 
 // dialProxy connects to the outbound proxy, and with tunnel through it. The proxy picks the address,

@@ -54,7 +54,7 @@ func (c *connection) proxy(secure bool) {
 	}
 	if g := c.session.gateway; !secure && g.proxied(c.endpoint) { // most proxies refuse a tunnel to port 80
 		p.proxyCredentials = g.outbound.Credentials()
-		p.transport = g.outbound.Apply(p.newTransport(true))
+		p.transport = g.outbound.Relay(p.newTransport(true))
 	} else {
 		p.transport = p.newTransport(false)
 	}

@@ -9,6 +9,7 @@ import (
 	"net/url"
 	"slices"
 
+	"github.com/creto-systems/creto/internal/outproxy"
 	"github.com/creto-systems/creto/sandbox/daemon/forge"
 	"github.com/creto-systems/creto/sandbox/egress/effect"
 	"github.com/creto-systems/creto/sandbox/egress/gitwire"
@@ -79,7 +80,7 @@ func (s *Session) Forge() (*forge.Client, error) {
 	if l.API == "" {
 		return nil, fmt.Errorf("secret %s is not for the API of %s; an operator can add api: github, gitlab or gitea to it", l.Name, r.host)
 	}
-	transport := &http.Transport{TLSClientConfig: &tls.Config{RootCAs: s.gateway.pool()}, DialContext: s.dialForge, IdleConnTimeout: idleTimeout}
+	transport := outproxy.New(&http.Transport{TLSClientConfig: &tls.Config{RootCAs: s.gateway.pool()}, DialContext: s.dialForge, IdleConnTimeout: idleTimeout})
 	context.AfterFunc(s.ctx, transport.CloseIdleConnections)
 	return forge.New(l.API, r.url, transport, l.Name, func(ctx context.Context) ([]byte, error) { return s.forgeToken(ctx, l, fetch) })
 }

@@ -274,7 +274,7 @@ func exchangeClient(caFile string) (*http.Client, error) {
 		return nil, err
 	}
 	return &http.Client{
-		Transport:     outproxy.Transport{Transport: &http.Transport{Proxy: http.ProxyFromEnvironment, DialContext: grpcweb.NewDialer(), TLSClientConfig: config, DisableKeepAlives: true}},
+		Transport:     outproxy.New(&http.Transport{Proxy: http.ProxyFromEnvironment, DialContext: grpcweb.NewDialer(), TLSClientConfig: config, DisableKeepAlives: true}),
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 		Timeout:       exchangeTimeout,
 	}, nil

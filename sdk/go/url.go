@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/creto-systems/creto/internal/grpcweb"
+	"github.com/creto-systems/creto/internal/outproxy"
 )
 
 // IsURL reports whether an entry of [Options.Addrs] is a URL instead of a gRPC address.
@@ -35,10 +36,10 @@ func dialURLs(o *Options) (*Client, error) {
 		if !ok || strings.ContainsAny(addr, "?#") { // the URL is left out because it may contain a password
 			return nil, errors.New("dial: if one address is a URL, each must have the form https://HOST[:PORT], or http on loopback")
 		}
-		c.conns = append(c.conns, &grpcweb.Conn{URL: strings.TrimSuffix(strings.TrimRight(u.String(), "/"), "/v1"), Transport: &http.Transport{
+		c.conns = append(c.conns, &grpcweb.Conn{URL: strings.TrimSuffix(strings.TrimRight(u.String(), "/"), "/v1"), Transport: outproxy.New(&http.Transport{
 			Proxy: http.ProxyFromEnvironment, DialContext: grpcweb.NewDialer(), TLSClientConfig: config,
 			TLSHandshakeTimeout: 5 * time.Second, IdleConnTimeout: time.Minute, MaxIdleConnsPerHost: 64,
-		}})
+		})})
 	}
 	c.recalls.conns = c.conns
 	return c, nil

@@ -25,6 +25,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/protobuf/encoding/protojson"
 
+	"github.com/creto-systems/creto/internal/outproxy"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/nhi/spiffe"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -229,7 +230,7 @@ func (b *bundler) ask(ctx context.Context, g *ledger.Genesis) {
 		{"metrics.txt", "/metrics"}, {"readyz.txt", "/readyz"}, {"goroutines.txt", "/debug/goroutines"}, {"log.jsonl", "/debug/log"},
 	}
 	var err error
-	tr := &http.Transport{DisableKeepAlives: true}
+	tr := outproxy.New(&http.Transport{DisableKeepAlives: true})
 	defer tr.CloseIdleConnections()
 	scheme := "http://"
 	switch {
@@ -254,7 +255,7 @@ func (b *bundler) ask(ctx context.Context, g *ledger.Genesis) {
 	}
 }
 
-func fetch(ctx context.Context, tr *http.Transport, url string) ([]byte, error) {
+func fetch(ctx context.Context, tr outproxy.Transport, url string) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, bundleTimeout)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)

@@ -2,8 +2,6 @@ package bundle
 
 import (
 	"bytes"
-	"encoding/base64"
-	"encoding/hex"
 	"encoding/pem"
 	"io/fs"
 	"os"
@@ -13,6 +11,7 @@ import (
 
 	"github.com/creto-systems/creto/access/authn/tokentext"
 	"github.com/creto-systems/creto/internal/lazy/regexp"
+	"github.com/creto-systems/creto/internal/redact"
 	"github.com/creto-systems/creto/nhi/keyfile"
 	"github.com/creto-systems/creto/server/datadir"
 )
@@ -72,6 +71,13 @@ func newRedactor(c *datadir.Config) *redactor {
 	r := &redactor{}
 	if abs, err := filepath.Abs(c.DataDir); err == nil && len(abs) > 1 {
 		r.dir = abs
+	}
+	for _, a := range c.Time.Anchors {
+		for _, key := range redact.InURL(a.URL) {
+			if len(key) >= minSecret/2 {
+				r.known = append(r.known, knownSecret{"time.anchors", []byte(key)})
+			}
+		}
 	}
 	dirs := []string{c.Path(datadir.KeysDir), c.Path(datadir.SVIDDir)}
 	if c.CADir != "" {
@@ -142,16 +148,8 @@ func (r *redactor) spell(name string, secret []byte) {
 	if len(secret) < minSecret {
 		return
 	}
-	add := func(text string) { r.known = append(r.known, knownSecret{name, []byte(text)}) }
-	add(string(secret))
-	add(hex.EncodeToString(secret))
-	add(strings.ToUpper(hex.EncodeToString(secret)))
-	for _, e := range []*base64.Encoding{base64.RawStdEncoding, base64.RawURLEncoding} {
-		for shift := range 3 {
-			text := e.EncodeToString(append(make([]byte, shift), secret...))
-			// The first and the last characters depend on what stands beside it.
-			add(text[(shift*8+5)/6 : (shift+len(secret))*8/6])
-		}
+	for _, form := range redact.Encodings(secret) {
+		r.known = append(r.known, knownSecret{name, []byte(form)})
 	}
 }
 

@@ -79,7 +79,7 @@ type Anchors struct {
 func NewAnchors(cfg AnchorsConfig) *Anchors {
 	return &Anchors{cfg: cfg, client: &http.Client{
 		Timeout:       anchorWait,
-		Transport:     outproxy.Transport{Transport: &http.Transport{Proxy: http.ProxyFromEnvironment, MaxIdleConnsPerHost: 1, IdleConnTimeout: time.Minute, MaxResponseHeaderBytes: 64 << 10}},
+		Transport:     outproxy.New(&http.Transport{Proxy: http.ProxyFromEnvironment, MaxIdleConnsPerHost: 1, IdleConnTimeout: time.Minute, MaxResponseHeaderBytes: 64 << 10}),
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}, failures: prometheus.NewCounter(prometheus.CounterOpts{
 		Name: "creto_time_anchor_failures_total", Help: "Tokens of time-stamp authorities that this node wanted and did not get into the log.",

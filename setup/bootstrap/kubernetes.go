@@ -15,6 +15,8 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+
+	"github.com/creto-systems/creto/internal/outproxy"
 )
 
 const serviceAccountDir = "/var/run/secrets/kubernetes.io/serviceaccount"
@@ -59,7 +61,7 @@ func InCluster(getenv func(string) string) (*Kubernetes, error) {
 		return nil, fmt.Errorf("%s/ca.crt has no certificate", serviceAccountDir)
 	}
 	return &Kubernetes{
-		client:  &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots}}},
+		client:  &http.Client{Transport: outproxy.New(&http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots}})},
 		secrets: "https://" + net.JoinHostPort(host, port) + "/api/v1/namespaces/" + url.PathEscape(files["namespace"]) + "/secrets/",
 		token:   files["token"],
 	}, nil

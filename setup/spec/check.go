@@ -20,6 +20,7 @@ import (
 	"github.com/creto-systems/creto/gateway/wire"
 	"github.com/creto-systems/creto/internal/outproxy"
 	"github.com/creto-systems/creto/internal/pemfile"
+	"github.com/creto-systems/creto/internal/redact"
 	"github.com/creto-systems/creto/internal/textfile"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/money"
@@ -239,7 +240,7 @@ func (p *preflight) checkProvider(ctx context.Context, key string, d gateway.Dep
 	base, _ := url.Parse(d.URL) // Complete has checked it
 	other := 0                  // a status that says nothing about the key
 	for _, header := range slices.Compact([]string{cmp.Or(d.KeyHeader, wire.Chat.Vendor().KeyHeader), cmp.Or(d.KeyHeader, wire.Messages.Vendor().KeyHeader)}) {
-		status, body, err := p.get(ctx, key, base.JoinPath("models").String(), func(req *http.Request) error {
+		status, body, err := p.get(redact.With(ctx, append(redact.InURL(d.URL), credential.Secrets()...)...), key, base.JoinPath("models").String(), func(req *http.Request) error {
 			for name, value := range wire.Messages.Vendor().DefaultHeaders {
 				req.Header.Set(name, value)
 			}

@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/internal/outproxy"
-	"github.com/creto-systems/creto/internal/redact"
 	"github.com/creto-systems/creto/meter/kind"
 )
 
@@ -42,7 +41,7 @@ type Client struct {
 func NewClient(url string, key func() (string, error)) *Client {
 	return &Client{url: strings.TrimSuffix(url, "/"), key: key, http: &http.Client{
 		Timeout:       callTime,
-		Transport:     outproxy.Transport{Transport: &http.Transport{Proxy: http.ProxyFromEnvironment, MaxIdleConnsPerHost: senders, ForceAttemptHTTP2: true, IdleConnTimeout: time.Minute}},
+		Transport:     outproxy.New(&http.Transport{Proxy: http.ProxyFromEnvironment, MaxIdleConnsPerHost: senders, ForceAttemptHTTP2: true, IdleConnTimeout: time.Minute}),
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }, // the key goes nowhere else
 	}}
 }
@@ -258,7 +257,7 @@ func (c *Client) call(ctx context.Context, method, path string, form url.Values,
 		return fmt.Errorf("read answer of stripe: %w", err)
 	}
 	if resp.StatusCode != http.StatusOK {
-		return errorOf(resp, redact.Secrets{key}.Bytes(b))
+		return errorOf(resp, b)
 	}
 	if err := json.Unmarshal(b, answer); err != nil {
 		return fmt.Errorf("read answer of stripe: %w", err)

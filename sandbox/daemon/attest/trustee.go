@@ -19,6 +19,7 @@ import (
 
 	"github.com/gowebpki/jcs"
 
+	"github.com/creto-systems/creto/internal/outproxy"
 	"github.com/creto-systems/creto/internal/textfile"
 	"github.com/creto-systems/creto/sandbox/kind"
 )
@@ -56,7 +57,7 @@ func NewTrustee(cfg Config) (*Trustee, error) {
 	case !isURL(cfg.Agent) && (cfg.TEE != sampleTEE || cfg.Agent != ""):
 		return nil, errors.New("attestation.agent must be the URL of the attestation agent, such as http://127.0.0.1:8006")
 	}
-	transport := &http.Transport{TLSClientConfig: &tls.Config{}, IdleConnTimeout: time.Minute}
+	transport := outproxy.New(&http.Transport{TLSClientConfig: &tls.Config{}, IdleConnTimeout: time.Minute})
 	if cfg.CAFile != "" {
 		pem, err := textfile.Read(cfg.CAFile, 1<<20)
 		if err != nil {

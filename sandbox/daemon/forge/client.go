@@ -15,6 +15,8 @@ import (
 	"path"
 	"strings"
 	"time"
+
+	"github.com/creto-systems/creto/internal/redact"
 )
 
 // The types of hosts. Forgejo has Gitea's API.
@@ -112,7 +114,8 @@ func (c *Client) sendOnce(ctx context.Context, method, url string, fields map[st
 	if body, err = io.ReadAll(io.LimitReader(resp.Body, maxResponse)); err != nil {
 		return &passingError{error: fmt.Errorf("%s %s: %w", method, req.URL, err)}
 	}
-	body = bytes.ReplaceAll(body, token, []byte("***"))
+	// The transport covers errors. An issue or a diff can have the token too, and the agent reads those.
+	body = bytes.ReplaceAll(body, token, []byte(redact.Mark))
 	if resp.StatusCode >= http.StatusMultipleChoices {
 		return c.explain(req, resp, body)
 	}

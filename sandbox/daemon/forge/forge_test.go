@@ -187,7 +187,7 @@ func TestUnreadableComparisonIsNotEmpty(t *testing.T) {
 func TestRefusedSecretIsNamedButNotShown(t *testing.T) {
 	_, err := connect(t, GitHub, "https://github.com/acme/app", "expired", mockHosts()).Repository(t.Context())
 	wantError(t, err, "api.github.com refused the secret git-token")
-	wantError(t, err, "Bearer ***")
+	wantError(t, err, "Bearer [redacted]")
 }
 
 func TestAddressOfTheAPI(t *testing.T) {

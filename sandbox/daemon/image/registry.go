@@ -13,6 +13,8 @@ import (
 	v1 "github.com/google/go-containerregistry/pkg/v1"
 	"github.com/google/go-containerregistry/pkg/v1/remote"
 	"github.com/google/go-containerregistry/pkg/v1/remote/transport"
+
+	"github.com/creto-systems/creto/internal/outproxy"
 )
 
 // repository is a source in a registry.
@@ -32,7 +34,7 @@ func resolveRemote(ctx context.Context, ref name.Reference) (v1.Hash, error) {
 	if d, ok := ref.(name.Digest); ok {
 		return v1.NewHash(d.DigestStr())
 	}
-	r, err := openRepository(ref.Context(), remote.DefaultTransport)
+	r, err := openRepository(ref.Context(), outproxy.Default())
 	if err != nil {
 		return v1.Hash{}, err
 	}

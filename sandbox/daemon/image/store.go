@@ -17,9 +17,9 @@ import (
 
 	"github.com/google/go-containerregistry/pkg/name"
 	v1 "github.com/google/go-containerregistry/pkg/v1"
-	"github.com/google/go-containerregistry/pkg/v1/remote"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/creto-systems/creto/internal/outproxy"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/sandbox/daemon/driver"
 	"github.com/creto-systems/creto/sandbox/kind"
@@ -87,7 +87,7 @@ func NewStore(c Config) (*Store, error) {
 	}
 	s := &Store{
 		images: filepath.Join(dir, "sha256"), temp: filepath.Join(dir, "tmp"), busy: map[string]chan struct{}{},
-		sources: Sources{Host: c.Sources.Host, Any: c.Sources.Any}, transport: cmp.Or(c.Transport, remote.DefaultTransport),
+		sources: Sources{Host: c.Sources.Host, Any: c.Sources.Any}, transport: cmp.Or(c.Transport, outproxy.Default()),
 		limits: Limits{cmp.Or(c.Limits.Bytes, defaultMaxBytes), cmp.Or(c.Limits.Files, defaultMaxFiles), cmp.Or(c.Limits.Layers, defaultMaxLayers)},
 	}
 	for _, entry := range c.Sources.Registries {

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/internal/loopback"
+	"github.com/creto-systems/creto/internal/outproxy"
 	"github.com/creto-systems/creto/internal/secretfile"
 	"github.com/creto-systems/creto/internal/textfile"
 	ledgervault "github.com/creto-systems/creto/ledger/vault"
@@ -63,7 +64,7 @@ func openVault(cfg VaultServer, path func(string) string) (*vault, error) {
 	}
 	// The transport ignores HTTP_PROXY, and the client follows only redirects within the server,
 	// because both would show the token to another host.
-	transport := &http.Transport{TLSClientConfig: &tls.Config{}, IdleConnTimeout: time.Minute}
+	transport := outproxy.New(&http.Transport{TLSClientConfig: &tls.Config{}, IdleConnTimeout: time.Minute})
 	if cfg.CAFile != "" {
 		pem, err := textfile.Read(path(cfg.CAFile), 1<<20)
 		if err != nil {

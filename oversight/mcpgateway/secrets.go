@@ -1,0 +1,119 @@
+package mcpgateway
+
+import (
+	"bytes"
+	"encoding/json"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/modelcontextprotocol/go-sdk/jsonrpc"
+
+	"github.com/creto-systems/creto/internal/redact"
+	"github.com/creto-systems/creto/oversight/mcpgate"
+)
+
+// keptKeys is how many of a session's latest credentials are removed from errors. Each tool call can
+// have its own token.
+const keptKeys = 16
+
+// sentKeys are the latest credentials of a session. It is safe for concurrent use.
+type sentKeys struct {
+	mu   sync.Mutex
+	keys []string
+}
+
+func (s *sentKeys) add(key string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !slices.Contains(s.keys, key) {
+		s.keys = append(s.keys[max(0, len(s.keys)-keptKeys+1):], key)
+	}
+}
+
+func (s *sentKeys) all() []string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Clone(s.keys)
+}
+
+// secrets returns the keys in a server's URL and in values of its credential's header.
+func (s *ServerConfig) secrets(headers ...string) redact.Secrets {
+	secrets := redact.InURL(s.URL)
+	for _, value := range headers {
+		secrets = append(secrets, redact.InCredential(value)...)
+	}
+	return secrets
+}
+
+// processSecrets returns the secrets in a stdio server's environment and command.
+func (s *ServerConfig) processSecrets(environment []string) (secrets redact.Secrets) {
+	add := func(value string, isSecret bool) {
+		if isSecret || strings.Contains(value, "://") {
+			secrets = append(secrets, redact.InValue(value)...)
+		}
+	}
+	for _, variable := range environment {
+		name, value, _ := strings.Cut(variable, "=")
+		isPassed := slices.Contains(s.PassEnv, name) && !filepath.IsAbs(value)
+		add(value, s.EnvFiles[name] != "" || isPassed || redact.IsSecretName(name))
+	}
+	for i, argument := range s.Command[1:] {
+		if name, value, assigns := strings.Cut(argument, "="); assigns && !strings.Contains(name, "://") {
+			add(value, redact.IsSecretName(name))
+		} else if name, value, isHeader := strings.Cut(argument, ":"); isHeader && redact.IsSecretName(name) {
+			add(strings.TrimSpace(value), true)
+		}
+		previous := s.Command[i]
+		add(argument, strings.HasPrefix(previous, "-") && !strings.Contains(previous, "=") && redact.IsSecretName(previous))
+	}
+	return secrets
+}
+
+// withoutSecrets removes secrets from a server's errors, failed tools and tasks, and notifications,
+// which include its log. It changes msg. A successful result stays as it is.
+func withoutSecrets(msg jsonrpc.Message, secrets func() redact.Secrets) jsonrpc.Message {
+	switch msg := msg.(type) {
+	case *jsonrpc.Request:
+		if !msg.IsCall() {
+			msg.Params = redactJSON(msg.Params, secrets())
+		}
+	case *jsonrpc.Response:
+		if failure, ok := msg.Error.(*jsonrpc.Error); ok {
+			s := secrets()
+			failure.Message, failure.Data = s.Text(failure.Message), redactJSON(failure.Data, s)
+		} else if hasFailed(msg.Result) {
+			msg.Result = redactJSON(msg.Result, secrets())
+		}
+	}
+	return msg
+}
+
+func hasFailed(result []byte) bool {
+	if !bytes.Contains(result, []byte(`"isError"`)) && !bytes.Contains(result, []byte(`"failed"`)) {
+		return false
+	}
+	o := mcpgate.ParseObject(result)
+	return string(o["isError"]) == "true" || o.Text("status") == "failed" || o.Child("task").Text("status") == "failed"
+}
+
+// redactJSON keeps an object valid even if a secret is not in one of its strings, as a number can be.
+func redactJSON(text json.RawMessage, secrets redact.Secrets) json.RawMessage {
+	safe := secrets.Bytes(text)
+	if bytes.Equal(safe, text) || json.Valid(safe) {
+		return safe
+	}
+	return mcpgate.Marshal(map[string]any{"isError": true, "content": []map[string]string{{"type": "text", "text": string(safe)}}})
+}
+
+// hasUserData reports whether a message can have a tool's arguments, or other text from a person or a
+// model. The server's words about such a message are not logged, because they can quote it in any spelling.
+func hasUserData(msg jsonrpc.Message) bool {
+	req, ok := msg.(*jsonrpc.Request)
+	if !ok {
+		return true // an answer to the server's question
+	}
+	harmless := []string{"initialize", "notifications/initialized", discoverMethod, "ping", "logging/setLevel"}
+	return !slices.Contains(harmless, req.Method) && !strings.HasSuffix(req.Method, "/list")
+}
