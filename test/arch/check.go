@@ -139,6 +139,7 @@ func (c *checker) visitFile(name string, src []byte) error {
 	}
 	if !strings.HasSuffix(name, "_test.go") {
 		c.checkSyntax(name, fset, f)
+		c.checkOutbound(name, fset, f)
 	}
 	return nil
 }
