@@ -21,8 +21,8 @@ func routineChanges(t *testing.T, c *company) {
 	o, ada := c.operator, c.people["ada"]
 	ada.login(t)
 	finish := c.startStream(t, c.hosts[0], ada, "reload")
-	c.providers["anthropic"].SetKey("second-key")
-	o.write(t, "anthropic.key", "second-key")
+	c.providers["anthropic"].SetKey(secretMarker("the provider's second key"))
+	o.write(t, "anthropic.key", secretMarker("the provider's second key"))
 	o.edit(t, "mcp_servers:\n", "mcp_servers:\n  - {name: handbook, url: \""+c.wiki.URL+"\", key_file: wiki.key}\n")
 	printed, restarts := c.setupOverSSH(t, func() {})
 	if restarts != 0 || strings.Count(printed, "Reloaded") != len(c.hosts) {

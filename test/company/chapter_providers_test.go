@@ -23,7 +23,7 @@ func selfHostedModel(t *testing.T, c *company) {
 	ada.gpt(t, "Hello.", object{"model": ownModel}).want(t, http.StatusBadRequest, "a `price` under `providers`")
 
 	c.providers["gpus"] = startProvider(c.root, "gpus")
-	c.operator.write(t, "gpus.key", "gpus-key")
+	c.operator.write(t, "gpus.key", providerKey("gpus"))
 	c.operator.edit(t, "providers:\n", "providers:\n  - {name: gpus, url: \""+c.providers["gpus"].URL+
 		"\", key_file: gpus.key, model: "+ownModel+", local: true, price: {input: 3, output: 15}}\n")
 	c.setupOverSSH(t, func() {})
@@ -39,7 +39,7 @@ func providerOutage(t *testing.T, c *company) {
 		for status, want := range map[int64]int{http.StatusUnauthorized: http.StatusBadGateway, 529: 529} {
 			c.providers[down].SetPlan(func(string, []byte) provider.Script { return provider.Script{Status: status} })
 			for _, path := range []string{"/messages", "/chat/completions"} {
-				ada.post(t, path, request(models[down], "A secret plan.", nil)).want(t, want)
+				ada.post(t, path, request(models[down], promptMarker, nil)).want(t, want)
 				ada.post(t, path, request(models[up], "Hello.", nil)).wantAnswer(t)
 			}
 		}

@@ -106,6 +106,7 @@ var checks = []struct {
 	{name: "the first evidence verifies", run: checkEvidence, every: 6, needs: []string{firstDay}},
 	{name: "doctor tells the truth", run: checkDoctor, every: 1},
 	{name: "setup tells the truth", run: checkSetup, every: 1},
+	{name: "logs and mails have no secrets", run: checkSecrets, every: 6}, // they only grow
 }
 
 var (

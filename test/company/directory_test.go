@@ -4,7 +4,6 @@ package company
 
 import (
 	"bytes"
-	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -41,6 +40,7 @@ type directory struct {
 
 	claimedGroups map[string][]string // by a person's name; mu guards it
 
+	quoter           quoter
 	down             atomic.Bool // it answers 503
 	failsRefreshes   atomic.Bool // with 503, while the nodes' checks pass
 	refusesRefreshes atomic.Bool // as at the end of a session
@@ -51,7 +51,8 @@ type directory struct {
 func startDirectory(t testing.TB, c *company) *directory {
 	oidc, err := mockoidc.NewServer(nil)
 	expect.NoError(t, err)
-	d := &directory{company: c, oidc: oidc, token: rand.Text() + rand.Text(), claimedGroups: map[string][]string{}}
+	oidc.ClientSecret = urlMarker("the client secret")
+	d := &directory{company: c, oidc: oidc, token: secretMarker("the SCIM token"), claimedGroups: map[string][]string{}}
 	expect.NoError(t, oidc.AddMiddleware(d.identify))
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	expect.NoError(t, err)
@@ -66,6 +67,9 @@ const secondAccount = "-adm"
 // identify makes mockoidc sign in the person whose browser asks.
 func (d *directory) identify(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if d.quoter.serve(w, r) {
+			return
+		}
 		if d.down.Load() || d.failsRefreshes.Load() && r.FormValue("grant_type") == "refresh_token" {
 			http.Error(w, "down for maintenance", http.StatusServiceUnavailable)
 			return

@@ -22,7 +22,7 @@ import (
 	"github.com/creto-systems/creto/test/ports"
 )
 
-const wikiKey = "wiki-key"
+var wikiKey = secretMarker("the wiki's key")
 
 type size struct{ people, teams int }
 
@@ -93,8 +93,10 @@ func startCompany(t testing.TB, s size, edits ...func(*company)) *company {
 	return c
 }
 
+func providerKey(name string) string { return secretMarker("the key of " + name) }
+
 func startProvider(t testing.TB, name string) *provider.Server {
-	p, err := provider.Start(provider.Options{Key: name + "-key", KeepRequests: true})
+	p, err := provider.Start(provider.Options{Key: providerKey(name), KeepRequests: true})
 	expect.NoError(t, err)
 	t.Cleanup(p.Close)
 	p.SetPlan(proposeCommands)
@@ -122,8 +124,8 @@ func (c *company) writeSetupFile(t testing.TB) {
 		"prices.json":   strings.ReplaceAll(string(provider.CodingPriceList()), `"mode":`, `"search_context_cost_per_query":0.01,"mode":`),
 		"oidc.secret":   c.directory.oidc.ClientSecret,
 		"scim.token":    c.directory.token,
-		"anthropic.key": "anthropic-key",
-		"openai.key":    "openai-key",
+		"anthropic.key": providerKey("anthropic"),
+		"openai.key":    providerKey("openai"),
 		"wiki.key":      wikiKey,
 		"tls.crt":       readFile(t, c.path("tls.crt")),
 		"tls.key":       readFile(t, c.path("tls.key")),

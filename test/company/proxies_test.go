@@ -147,8 +147,8 @@ func startBehindProxies(t *testing.T) (c *company, stopProxy func()) {
 		"prices.json":   string(provider.CodingPriceList()),
 		"oidc.secret":   oidc.ClientSecret,
 		"scim.token":    c.directory.token,
-		"anthropic.key": "anthropic-key",
-		"openai.key":    "openai-key",
+		"anthropic.key": providerKey("anthropic"),
+		"openai.key":    providerKey("openai"),
 		"wiki.key":      wikiKey,
 	} {
 		c.operator.write(t, name, text)

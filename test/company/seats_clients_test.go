@@ -23,7 +23,7 @@ import (
 )
 
 // seatLogin is a made-up subscription's token. Only the vendor's mock accepts it.
-const seatLogin = "vendor-key"
+var seatLogin = providerKey("vendor")
 
 // A realClient is a coding agent that runs without a terminal.
 type realClient struct {

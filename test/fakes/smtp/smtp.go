@@ -3,6 +3,8 @@
 package smtp
 
 import (
+	"encoding/base64"
+	"fmt"
 	"io"
 	"mime"
 	"mime/quotedprintable"
@@ -10,7 +12,9 @@ import (
 	"net/mail"
 	"net/textproto"
 	"slices"
+	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 )
 
@@ -20,6 +24,8 @@ type Mail struct{ To, Subject, Body string }
 // Server is a running mail server. Its methods are safe for concurrent use.
 type Server struct {
 	Addr string // HOST:PORT
+
+	quotes atomic.Bool
 
 	mu    sync.Mutex
 	mails []Mail
@@ -53,15 +59,28 @@ func (s *Server) Mails() []Mail {
 	return slices.Clone(s.mails)
 }
 
+// QuoteCredentials makes the server refuse each sender, with the credentials that it signed in with.
+func (s *Server) QuoteCredentials(on bool) { s.quotes.Store(on) }
+
 func (s *Server) serve(c *textproto.Conn) {
 	defer c.Close()
+	var credentials string
 	for reply := "220 ready"; c.PrintfLine("%s", reply) == nil; {
 		command, err := c.ReadLine()
 		if err != nil {
 			return
 		}
 		reply = "250 ok"
-		switch command {
+		switch verb, argument, _ := strings.Cut(command, " "); verb {
+		case "EHLO":
+			reply = "250-ok\r\n250 AUTH PLAIN"
+		case "AUTH":
+			credentials, reply = strings.TrimPrefix(argument, "PLAIN "), "235 ok"
+		case "MAIL":
+			if s.quotes.Load() {
+				plain, _ := base64.StdEncoding.DecodeString(credentials)
+				reply = fmt.Sprintf("550 no sender for %s (%q)", credentials, plain)
+			}
 		case "QUIT":
 			reply = "221 bye"
 		case "DATA":
