@@ -36,7 +36,7 @@ func (e *evidenceTest) suggestArguments(id uint64, arguments string) {
 	e.t.Helper()
 	body, reason := e.decision(kind.Edit, id)
 	suggestion, digest := approvalapi.NewAddendum([]byte(arguments))
-	body.Parameters, body.Arguments = nil, digest
+	body.Arguments = digest
 	e.act(e.bob, kind.AssuranceSession, body, reason, suggestion)
 }
 

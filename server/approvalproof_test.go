@@ -202,15 +202,17 @@ func (e *evidenceTest) decision(choice kind.Choice, ids ...uint64) (*kind.Decide
 		copy(ballot.Revision[:], d.GetRevision())
 		body.Ballots = append(body.Ballots, ballot)
 	}
-	if choice == kind.Edit {
-		body.Parameters = []byte(`{"amount":50}`)
-	}
 	return body, reason
 }
 
 func (e *evidenceTest) decide(by *namedIdentity, assurance kind.Assurance, choice kind.Choice, ids ...uint64) uint64 {
 	e.t.Helper()
 	body, reason := e.decision(choice, ids...)
+	if choice == kind.Edit {
+		var suggestion nhi.Addendum
+		suggestion, body.Arguments = approvalapi.NewAddendum([]byte(`{"amount":50}`))
+		return e.act(by, assurance, body, reason, suggestion)
+	}
 	return e.act(by, assurance, body, reason)
 }
 

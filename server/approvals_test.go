@@ -134,7 +134,8 @@ func TestApprovalsWithToken(t *testing.T) {
 	bot, key := a.bot.token, `"idempotency_key": "k"`
 	a.want(bot, "POST /approvals", a.payment("5", key), 200, "allowed=true")
 	a.want(bot, "POST /approvals", a.payment("5000", key), 403, "kind=denied", "detail=forbidden by policies max")
-	a.want(bot, "POST /approvals", a.payment("5.5", key), 400)
+	a.want(bot, "POST /approvals", a.payment("5.5", key), 403, "kind=denied")
+	a.want(bot, "POST /approvals", a.payment("five", key), 400, "erasable_supported=true")
 	a.want(a.tokenOf(a.bot, meterkind.Usage), "POST /approvals", a.payment("500", key), 403, "kind=scope")
 
 	more := key + `, "reason": "why", "memory": ["doc:1"], "checkpoint": "c3RhdGU=", "reserve": [{"currency": "EUR", "amount": "1.50"}]`

@@ -166,8 +166,8 @@ func TestControlRecord(t *testing.T) {
 		t.Errorf("got %d more bytes and statement %d after routine calls, want the same record and statement %d", grown, again.Statement, r.Statement)
 	}
 	bare := e.controlRecord(controls.Request{From: from, To: to, WithoutNames: true, WithoutArguments: true})
-	if file := bare.read(controls.RecordFile); bare.WithoutArguments != 3 || bytes.Contains(file, []byte("git push")) || bytes.Contains(file, []byte("\x63bob")) {
-		t.Errorf("got %d requests without arguments, want 3 and neither a command nor a name in the file", bare.WithoutArguments)
+	if file := bare.read(controls.RecordFile); bare.WithoutArguments != 4 || bytes.Contains(file, []byte("git push")) || bytes.Contains(file, []byte("\x63bob")) {
+		t.Errorf("got %d requests without arguments, want 4 and neither a command nor a name in the file", bare.WithoutArguments)
 	}
 	afterRequest := e.controlRecord(controls.Request{From: beforeBreakGlass, To: to})
 	afterRequest.want(controls.ApprovalsFile, "request")

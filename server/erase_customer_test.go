@@ -1,7 +1,6 @@
 package server
 
 import (
-	"crypto/rand"
 	"fmt"
 	"slices"
 	"strings"
@@ -30,19 +29,18 @@ func TestFindCustomerRequests(t *testing.T) {
 		Operation: "pay", Resource: "account:" + workload.String(), Parameters: map[string]string{"to": "a bank"},
 		Reserve: []kind.Reservation{{Meter: "calls", Amount: 1, Account: acme}},
 	})).Result.Index
+	// An SDK of release 0.8 signs plain parameters.
+	action := must(kind.NewAction(s.ada.agent.id, "pay", "account:"+workload.String(), "", map[string]string{"customer": "acme"}))
+	plain := must(s.ada.agent.Do(t.Context(), kind.Request, must((&kind.RequestBody{Action: *action, Rendered: action.Digest()}).Encode()))).Index
 
 	s.byAuthority(kind.Publish, &kind.PublishBody{Chains: must(kind.EncodeChains(nil)), Hard: `@id("all") permit (principal, action, resource);`})
-	want := []uint64{s.callTool(s.ada, "tool.Refund", `{"customer":"acme"}`)}
+	want := []uint64{reserving, s.callTool(s.ada, "tool.Refund", `{"customer":"acme"}`)}
 	s.callTool(s.ada, "tool.Refund", `{"customer":"acme-eu","note":"like acme"}`)
 	s.callTool(s.bob, "tool.Refund", `{"customer":"acme"}`) // another workload's customer
 	s.byAuthority(registry.KindErase, &registry.EraseBody{Index: s.callTool(s.ada, "tool.Refund", `{"to":"acme"}`)})
 	for n := range 4 { // more than one call reads
 		want = append(want, s.callTool(s.ada, "tool.Refund", fmt.Sprintf(`{"customer":"acme","n":%d,"text":%q}`, n, strings.Repeat("x", 400<<10))))
 	}
-	plain := must(s.agents[s.ada].RequestApproval(t.Context(), &cretov1.RequestApprovalRequest{
-		Tenant: s.Tenant[:], IdempotencyKey: "plain", ExecutionId: rand.Text(),
-		Action: &cretov1.ApprovalAction{Operation: "tool.Refund", Resource: "account:" + workload.String(), Parameters: `{"customer":"acme"}`},
-	})).GetDetail().GetApproval().GetRequestId()
 
 	req := &cretov1.FindCustomerRequestsRequest{Tenant: s.Tenant[:], Account: acme[:]}
 	plan := &cretov1.PlanErasureRequest{Tenant: s.Tenant[:], Subject: workload[:]}
@@ -72,7 +70,7 @@ func TestFindCustomerRequests(t *testing.T) {
 		req.FromIndex = res.GetNextIndex()
 		calls++
 	}
-	wantPermanent := []uint64{reserving, plain} // both have plain parameters
+	wantPermanent := []uint64{plain}
 	if !slices.Equal(erasable, want) || !slices.Equal(permanent, wantPermanent) || calls != 2 {
 		t.Errorf("got %v and the permanent %v in %d calls, want %v and %v in 2", erasable, permanent, calls, want, wantPermanent)
 	}

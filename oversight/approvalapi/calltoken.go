@@ -32,11 +32,7 @@ func (a *agent) tokenAction(p *proposal, separateAudience bool) (*calltoken.Acti
 	if p.bare.Operation == meterkind.Raise {
 		return nil, invalid(fmt.Errorf("no call token: the ledger performs %s itself", meterkind.Raise))
 	}
-	arguments := p.arguments
-	if !p.erasable() {
-		arguments, _ = p.parameters() // newProposal has checked them
-	}
-	action, err := calltoken.NewAction(p.bare.Operation, p.bare.Resource, cmp.Or(a.token.Account, a.tenant), arguments)
+	action, err := calltoken.NewAction(p.bare.Operation, p.bare.Resource, cmp.Or(a.token.Account, a.tenant), p.arguments)
 	if err != nil {
 		return nil, invalid(fmt.Errorf("no call token: %w", err))
 	}

@@ -54,7 +54,7 @@ func (s *Service) ClaimApproval(ctx context.Context, req *cretov1.ClaimApprovalR
 	}
 	r, err := a.submit(ctx, e, body.Encode)
 	if err != nil {
-		return nil, a.explain(ctx, p, err)
+		return nil, a.explain(ctx, err)
 	}
 	c, err := kind.DecodeClaimed(r.GetDetail())
 	if err != nil {

@@ -96,9 +96,9 @@ func resultError(name string, r *cretov1.Result) error {
 	return errNotRecorded
 }
 
-// explain adds the rules' own reasons to the denial of an erasable action.
-func (a *agent) explain(ctx context.Context, p *proposal, err error) error {
-	if r, ok := errors.AsType[*Refusal](err); ok && p.erasable() && r.Outcome == verify.OutcomeDenied && len(r.policies) > 0 {
+// explain adds the rules' own reasons to a denial.
+func (a *agent) explain(ctx context.Context, err error) error {
+	if r, ok := errors.AsType[*Refusal](err); ok && r.Outcome == verify.OutcomeDenied && len(r.policies) > 0 {
 		_ = a.readLocal(ctx, func(s *State) error { // without it, the refusal still names the rules
 			r.Hint = oversight.DenialReason(s.View, r.policies)
 			return nil

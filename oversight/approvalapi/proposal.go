@@ -3,7 +3,6 @@ package approvalapi
 import (
 	"bytes"
 	"cmp"
-	"fmt"
 	"sync"
 
 	"github.com/creto-systems/creto/ledger/verify"
@@ -14,13 +13,14 @@ import (
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
-// proposal is an action as a caller describes it. The ledger's state decides whether it is logged
-// with plain parameters or with an addendum.
+// proposal is an action as a caller describes it. Its arguments go in an addendum, unless the ledger
+// must read them or an approver has suggested them in the log.
 type proposal struct {
 	bare      kind.Action // without parameters or arguments
-	arguments []byte      // canonical; nil unless the caller asked for an erasable action
-	// parameters returns the plain form, which not all arguments have.
-	parameters func() ([]byte, error)
+	arguments []byte      // canonical
+	// plainForms returns the parameters that a logged action with the same values can have. Not all
+	// arguments have any.
+	plainForms func() [][]byte
 
 	// A repeatable proposal repeats an allowed action only if that has the same execution.
 	repeatable bool
@@ -29,52 +29,55 @@ type proposal struct {
 
 func newProposal(agent nhi.ID, a *cretov1.ApprovalAction) (*proposal, error) {
 	p := &proposal{bare: kind.Action{Operation: a.GetOperation(), Resource: a.GetResource(), Parameters: []byte("{}"), Agent: agent, Run: a.GetRun()}}
-	checked, text := p.bare, []byte(cmp.Or(a.GetParameters(), "{}"))
 	var err error
-	if a.GetErasable() {
-		p.arguments, err = kind.CanonicalArguments(text)
-		p.parameters = sync.OnceValues(func() ([]byte, error) { return kind.PlainParameters(p.arguments) })
-	} else {
-		checked.Parameters, err = kind.CanonicalParameters(text)
-		if err != nil && a.GetOperation() != meterkind.Raise { // a raise's parameters are always plain
-			if _, asErasable := kind.CanonicalArguments(text); asErasable == nil {
-				err = fmt.Errorf(`%w; or set "erasable": true in the action, because erasable parameters can be longer and hold any JSON value`, err)
-			}
-		}
-		p.parameters = func() ([]byte, error) { return checked.Parameters, nil }
-	}
-	if err == nil {
-		_, err = checked.Check()
+	if p.arguments, err = kind.CanonicalArguments([]byte(a.GetParameters())); err == nil {
+		_, err = p.bare.Check()
 	}
 	if err != nil {
 		return nil, invalid(err)
 	}
+	p.plainForms = sync.OnceValue(func() [][]byte { return plainForms(p.arguments) })
 	return p, nil
 }
 
-// proposal parses a token's action. An erasable one without a resource is about the token's account.
+// plainForms returns arguments as the parameters of a logged action: converted, and as they are.
+// The two differ if a name looks escaped.
+func plainForms(arguments []byte) (forms [][]byte) {
+	// Converting large arguments only to find that they do not fit would slow every such call.
+	if len(arguments) > 4*kind.MaxParameters {
+		return nil
+	}
+	if converted, err := kind.PlainParameters(arguments); err == nil {
+		forms = append(forms, converted)
+	}
+	if bytes.Contains(arguments, []byte(`_":`)) {
+		if same, err := kind.CanonicalParameters(arguments); err == nil {
+			forms = append(forms, same)
+		}
+	}
+	return forms
+}
+
+// proposal parses a token's action. One without a resource is about the token's account.
 func (a *agent) proposal(action *cretov1.ApprovalAction) (*proposal, error) {
-	if action.GetErasable() && action.GetResource() == "" {
+	if action.GetResource() == "" {
 		action = &cretov1.ApprovalAction{
 			Operation: action.GetOperation(), Resource: "account:" + cmp.Or(a.token.Account, a.tenant).String(),
-			Parameters: action.GetParameters(), Run: action.GetRun(), Erasable: true,
+			Parameters: action.GetParameters(), Run: action.GetRun(),
 		}
 	}
 	return newProposal(a.token.Agent, action)
 }
 
-func (p *proposal) erasable() bool { return p.arguments != nil }
-
-// plain returns the action with plain parameters, if it has that form.
-func (p *proposal) plain() (a kind.Action, ok bool) {
-	// Converting large arguments only to find that they do not fit would slow every such call.
-	if len(p.arguments) > 4*kind.MaxParameters {
-		return a, false
-	}
-	parameters, err := p.parameters()
+// plain returns the first action with the proposal's values as logged parameters that is wanted.
+func (p *proposal) plain(wanted func(*kind.Action) bool) (a kind.Action, ok bool) {
 	a = p.bare
-	a.Parameters = parameters
-	return a, err == nil
+	for _, a.Parameters = range p.plainForms() {
+		if wanted(&a) {
+			return a, true
+		}
+	}
+	return a, false
 }
 
 // withAddendum returns the action with the arguments that have a salted digest.
@@ -85,14 +88,7 @@ func (p *proposal) withAddendum(digest nhi.Digest) kind.Action {
 }
 
 // hasArguments reports whether the proposal's values are those of a stored addendum.
-func (p *proposal) hasArguments(stored []byte) bool {
-	if p.erasable() {
-		return bytes.Equal(p.arguments, stored)
-	}
-	want, _ := p.parameters()
-	got, err := kind.PlainParameters(stored)
-	return err == nil && bytes.Equal(got, want)
-}
+func (p *proposal) hasArguments(stored []byte) bool { return bytes.Equal(p.arguments, stored) }
 
 func errErased(hint string) error {
 	return &Refusal{Outcome: verify.OutcomeClosed, Refusal: kind.Refusal{Reason: kind.ReasonErased, Hint: hint}}
@@ -115,9 +111,9 @@ func (s *State) plan(p *proposal, key nhi.Digest, supersedes uint64) (plan, erro
 	out, suggested, err := s.planSuggestion(p, supersedes)
 	switch {
 	case err != nil || suggested:
-	case !p.erasable() || p.bare.Operation == meterkind.Raise: // Apply reads a raise's parameters
+	case p.bare.Operation == meterkind.Raise: // Apply reads a raise's parameters
 		out.action = p.bare
-		if out.action.Parameters, err = p.parameters(); err != nil {
+		if out.action.Parameters, err = kind.PlainParameters(p.arguments); err != nil {
 			return out, invalid(err)
 		}
 	default:
@@ -142,8 +138,8 @@ func (s *State) planSuggestion(p *proposal, supersedes uint64) (out plan, ok boo
 	case !ok || old.Agent != p.bare.Agent:
 		return out, false, nil
 	case old.SuggestedArguments == nhi.Digest{}:
-		out.action, ok = p.plain()
-		return out, ok && bytes.Equal(out.action.Parameters, old.Suggested), nil
+		out.action, ok = p.plain(func(a *kind.Action) bool { return bytes.Equal(a.Parameters, old.Suggested) })
+		return out, ok, nil
 	}
 	if out.arguments, ok = s.SaltedAddendum(old.Denial, old.SuggestedArguments); !ok {
 		return out, false, cmp.Or(s.err, errErased("the suggested arguments were erased; request the action without supersedes"))
@@ -165,7 +161,7 @@ func (s *State) claimDigest(p *proposal, a *oversight.Approval) (nhi.Digest, err
 		case p.hasArguments(stored):
 			action.Arguments = a.Action.Arguments
 		}
-	} else if plain, ok := p.plain(); ok && (!p.erasable() || plain.Digest() == a.ActionDigest) {
+	} else if plain, ok := p.plain(func(x *kind.Action) bool { return x.Digest() == a.ActionDigest }); ok {
 		action = plain
 	}
 	return action.Digest(), nil

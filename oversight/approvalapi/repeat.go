@@ -21,11 +21,11 @@ const (
 
 // findPlain returns the request that has a key, and a proposal's values as plain parameters.
 func (s *State) findPlain(p *proposal, key nhi.Digest) (request uint64, ok bool) {
-	plain, ok := p.plain()
-	if !ok {
-		return 0, false
-	}
-	return oversight.FindRequest(s.View, plain.Agent, key, plain.Digest())
+	_, ok = p.plain(func(a *kind.Action) (found bool) {
+		request, found = oversight.FindRequest(s.View, a.Agent, key, a.Digest())
+		return found
+	})
+	return request, ok
 }
 
 // findRepeat returns the request that has a proposal's key and values, or else the key's next slot.

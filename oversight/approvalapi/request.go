@@ -45,13 +45,11 @@ func (s *Service) RequestApproval(ctx context.Context, req *cretov1.RequestAppro
 	if key := req.GetNewIdempotencyKey(); key != "" {
 		r.newKey = sha256.Sum256([]byte(key))
 	}
-	if r.proposal.erasable() {
-		unlock, err := s.keys.lock(ctx, agentKey{a.tenant, a.token.Agent, r.body.Key})
-		if err != nil {
-			return nil, err
-		}
-		defer unlock()
+	unlock, err := s.keys.lock(ctx, agentKey{a.tenant, a.token.Agent, r.body.Key})
+	if err != nil {
+		return nil, err
 	}
+	defer unlock()
 	resp, err := r.run(ctx)
 	if err == nil && r.call != nil {
 		resp.Claim.CallToken, err = s.cfg.Tokens.SignCall(a.tenant, r.call)
@@ -102,7 +100,7 @@ func (r *requester) run(ctx context.Context) (*cretov1.RequestApprovalResponse, 
 // planLocally plans a new erasable action from a state that may be behind. That is safe because Apply
 // refuses the slot if this node has missed a request with the same key.
 func (r *requester) planLocally(s *State) (err error) {
-	if !r.proposal.erasable() || r.body.Supersedes != 0 || r.newKey != (nhi.Digest{}) {
+	if r.body.Supersedes != 0 || r.newKey != (nhi.Digest{}) {
 		return errNeedCurrent
 	}
 	if r.plan, err = s.plan(r.proposal, r.body.Key, 0); err != nil || !r.plan.action.Erasable() {
@@ -135,7 +133,7 @@ func (r *requester) submitPlan(ctx context.Context) error {
 	}
 	result, err := r.submit(ctx, Event{Kind: kind.Request, Addenda: addenda}, body.Encode)
 	if err != nil {
-		return r.explain(ctx, r.proposal, err)
+		return r.explain(ctx, err)
 	}
 	opened, err := kind.DecodeOpened(result.GetDetail())
 	if err != nil {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"crypto/rand"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"strings"
@@ -114,7 +115,8 @@ func erasable(operation, arguments string) *cretov1.ApprovalAction {
 	return &cretov1.ApprovalAction{Operation: operation, Resource: "r", Parameters: arguments, Erasable: true}
 }
 
-func plain(operation, parameters string) *cretov1.ApprovalAction {
+// unmarked returns an action as a caller sends it that knows nothing of erasure.
+func unmarked(operation, parameters string) *cretov1.ApprovalAction {
 	return &cretov1.ApprovalAction{Operation: operation, Resource: "r", Parameters: parameters}
 }
 
@@ -128,6 +130,13 @@ func (w *world) request(action *cretov1.ApprovalAction, execution string, supers
 
 func (w *world) open(action *cretov1.ApprovalAction) uint64 {
 	return must(w.request(action, "0", 0)).GetDetail().GetApproval().GetRequestId()
+}
+
+// openPlain opens a payment with its parameters in the log, as release 0.8 did.
+func (w *world) openPlain(parameters string) uint64 {
+	action := kind.Action{Operation: "pay", Resource: "r", Parameters: []byte(parameters), Agent: w.bot.ID}
+	body := &kind.RequestBody{Action: action, Rendered: action.Digest(), Key: sha256.Sum256([]byte("k")), Conversation: kind.CallDigest("chat")}
+	return must(kind.DecodeOpened(w.submit(w.bot, kind.Request, body).Detail)).Request
 }
 
 func (w *world) claim(id uint64, action *cretov1.ApprovalAction) (*cretov1.ClaimApprovalResponse, error) {
@@ -177,7 +186,7 @@ func TestAllowedCallNeedsOneCommit(t *testing.T) {
 	if retry := must(w.request(action, "1", 0)); !retry.GetAllowed() || retry.GetClaim().GetFencingToken() != report.GetFencingToken() {
 		t.Errorf("the same execution got %v, want the same claim", retry)
 	}
-	for _, repeat := range []*cretov1.ApprovalAction{erasable("read", `{"n":1.50,"path":"marker"}`), plain("read", `{"n":"1.5","path":"marker"}`)} {
+	for _, repeat := range []*cretov1.ApprovalAction{erasable("read", `{"n":1.50,"path":"marker"}`), unmarked("read", `{"n":1.50,"path":"marker"}`)} {
 		if r := must(w.request(repeat, "2", 0)); r.GetAllowed() || r.GetClaim() != nil || r.GetDetail().GetOutcome() != "executed" {
 			t.Errorf("another execution got %v, want the outcome and no claim", r)
 		}
@@ -216,7 +225,7 @@ func TestNodeThatIsBehindRunsNothingTwice(t *testing.T) {
 	w := newWorld(t, level.ToolControl)
 	w.behind = w.Fixture.Read()
 	defer w.behind.Close()
-	released := w.open(plain("pay", `{"n":1}`))
+	released := w.openPlain(`{"n":1}`)
 	if got := w.open(erasable("pay", `{"n":1}`)); got != released {
 		t.Errorf("got request %d, want %d", got, released)
 	}
@@ -232,7 +241,7 @@ func TestNodeThatIsBehindRunsNothingTwice(t *testing.T) {
 
 func TestClaimComparesArguments(t *testing.T) {
 	w := newWorld(t, level.ToolControl)
-	for i, form := range []func(operation, arguments string) *cretov1.ApprovalAction{erasable, plain} {
+	for i, form := range []func(operation, arguments string) *cretov1.ApprovalAction{erasable, unmarked} {
 		arguments := fmt.Sprintf(`{"n":%d,"to":"marker"}`, i)
 		id := w.open(erasable("pay", arguments))
 		w.decide(id, &kind.DecideBody{Choice: kind.Approve})
@@ -280,7 +289,7 @@ func TestErasureRefusesRepeats(t *testing.T) {
 		t.Errorf("got %v, want no arguments", d)
 	}
 	// A right and a wrong guess get the same answer.
-	for _, guess := range []*cretov1.ApprovalAction{action, erasable("pay", `{}`), plain("pay", `{"to":"marker"}`)} {
+	for _, guess := range []*cretov1.ApprovalAction{action, erasable("pay", `{}`), unmarked("pay", `{"to":"marker"}`)} {
 		prepare := &cretov1.PrepareApprovalRequest{Tenant: w.Tenant[:], Agent: w.bot.ID[:], Action: guess, IdempotencyKey: "k"}
 		for _, got := range []kind.Reason{reason(w.request(guess, "1", 0)), reason(w.claim(id, guess)), reason(w.PrepareApproval(t.Context(), prepare))} {
 			if got != kind.ReasonErased {
@@ -348,7 +357,7 @@ func TestNewKeyStillFindsPlainRequests(t *testing.T) {
 			Tenant: w.Tenant[:], Action: erasable("pay", arguments), IdempotencyKey: "k", NewIdempotencyKey: key,
 		})).GetDetail().GetApproval().GetRequestId()
 	}
-	old := w.open(plain("pay", `{"n":1}`))
+	old := w.openPlain(`{"n":1}`)
 	if got := request(`{"n":1}`, "b"); got != old {
 		t.Errorf("got request %d, want the plain request %d", got, old)
 	}
@@ -357,12 +366,40 @@ func TestNewKeyStillFindsPlainRequests(t *testing.T) {
 	}
 }
 
-// A cluster from below level 4 has stored erasable actions in their plain form.
+func TestParametersAreErasableWithoutAnOption(t *testing.T) {
+	w := newWorld(t, level.Supported)
+	action := unmarked("pay", `{"iban":"marker"}`)
+	id := w.open(action)
+	w.decide(id, &kind.DecideBody{Choice: kind.Approve})
+	must(w.ClaimApproval(t.Context(), &cretov1.ClaimApprovalRequest{Tenant: w.Tenant[:], RequestId: id, Action: action, ExecutionId: rand.Text(), Conversation: "chat"}))
+	w.wantNotLogged("marker")
+}
+
+// A caller repeats and claims a stored request with the text that it sent, also if a name looks escaped.
+func TestStoredPlainRequestIsClaimed(t *testing.T) {
+	w := newWorld(t, level.Supported)
+	const parameters = `{"n":1,"purpose_":"rent"}`
+	id := w.openPlain(parameters)
+	w.decide(id, &kind.DecideBody{Choice: kind.Approve})
+	if got := w.open(unmarked("pay", parameters)); got != id {
+		t.Errorf("got request %d, want %d", got, id)
+	}
+	claim := func(parameters string) kind.Reason {
+		return reason(w.ClaimApproval(t.Context(), &cretov1.ClaimApprovalRequest{
+			Tenant: w.Tenant[:], RequestId: id, Action: unmarked("pay", parameters), ExecutionId: rand.Text(), Conversation: "chat",
+		}))
+	}
+	if other, same := claim(`{"n":2,"purpose_":"rent"}`), claim(parameters); other != kind.ReasonDigest || same != "<nil>" {
+		t.Errorf("got %s for other parameters and %s for the same, want a mismatch and a claim", other, same)
+	}
+}
+
+// Earlier releases have stored actions in their plain form.
 func TestErasableActionContinuesItsPlainForm(t *testing.T) {
 	w := newWorld(t, level.Supported)
 	large := erasable("pay", `{"text":"`+strings.Repeat("x", 5000)+`"}`)
 	action := erasable("pay", `{"n":1.50,"note":null,"purpose":"rent"}`)
-	id, edited := w.open(plain("pay", `{"n":"1.5","purpose_":"rent"}`)), w.open(plain("pay", `{"n":2}`))
+	id, edited := w.openPlain(`{"n":"1.5","purpose_":"rent"}`), w.openPlain(`{"n":2}`)
 	w.decide(id, &kind.DecideBody{Choice: kind.Approve})
 	w.decide(edited, &kind.DecideBody{Choice: kind.Edit, Parameters: []byte(`{"n":1}`)})
 

@@ -20,6 +20,8 @@ const maxHold = 55_000
 //
 // Parameters can be any JSON object up to kind.MaxArguments. Policies read its members under the
 // names that it has, except that an object with a reserved name is renamed by kind.ContextName.
+// The log keeps only their salted digest, so they can be erased. Operation, Resource and Run are
+// logged permanently.
 type Request struct {
 	Operation  string             // what policies know as the action
 	Resource   string             // what it touches
@@ -41,11 +43,6 @@ type Request struct {
 	// Once makes Approvals.Run run an action that needs no approval once for its Key, instead of on
 	// every call.
 	Once bool
-	// Erasable makes Agent.RequestApproval keep the parameters out of the log, as Approvals always
-	// does. It is implied if they exceed the limits of kind.Parameters. The action's digest is then
-	// salted, so claim with that of Opened.Action, and not that of Agent.Action. The client must be
-	// allowed to read the agent's requests.
-	Erasable bool
 	// CallToken makes Approvals.Run set Execution.CallToken, or fail without running the action.
 	CallToken bool
 }
@@ -53,18 +50,14 @@ type Request struct {
 // Opened is a request that people can decide about now.
 type Opened struct {
 	*kind.Opened
-	Action *kind.Action
-	Result *Result // nil if an erasable request was a repeat, for which no event is sent
-}
-
-// Action returns the action of the request as this agent would do it, with its parameters in the log.
-func (a *Agent) Action(r Request) (*kind.Action, error) {
-	return kind.NewAction(a.c.ID, r.Operation, r.Resource, r.Run, r.Parameters)
+	Action *kind.Action // claim the request with its digest
+	Result *Result      // nil if the request was a repeat, for which no event is sent
 }
 
 // RequestApproval asks for an approval. Who decides, and by when, is said by the tenant's policy. A refusal with reason
 // not_needed means that the action may be done as it is. With a Key, such an action is not refused; Opened.Request is 0 instead.
 // If a policy change has voided the Key's request, policy decides again, as in Approvals.Request.
+// A request with a Key or Supersedes needs a client that may read the agent's requests.
 func (a *Agent) RequestApproval(ctx context.Context, r Request, opts ...EventOption) (*Opened, error) {
 	for {
 		opened, err := a.requestOnce(ctx, r, opts)
@@ -111,15 +104,6 @@ func (a *Agent) endVoided(ctx context.Context, p *Approval) error {
 		return nil
 	}
 	return err
-}
-
-// requestOnce is RequestApproval, but returns a *voidedError instead of asking again.
-func (a *Agent) requestOnce(ctx context.Context, r Request, opts []EventOption) (*Opened, error) {
-	act, err := a.Action(r)
-	if err != nil || r.Erasable {
-		return a.requestErasable(ctx, r, opts)
-	}
-	return a.requestAction(ctx, r, act, opts)
 }
 
 // requestAction requests an action whose parameters are in the log.

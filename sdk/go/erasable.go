@@ -5,21 +5,23 @@ import (
 	"errors"
 	"fmt"
 
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	meterkind "github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/oversight/kind"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
-// requestErasable is RequestApproval for parameters that go in an addendum. A node first says
-// whether the request is a repeat, and which key and salt it must have.
-func (a *Agent) requestErasable(ctx context.Context, r Request, opts []EventOption) (*Opened, error) {
+// requestOnce is RequestApproval, but returns a *voidedError instead of asking again.
+func (a *Agent) requestOnce(ctx context.Context, r Request, opts []EventOption) (*Opened, error) {
 	action, err := r.action()
 	if err != nil {
 		return nil, fmt.Errorf("ask for approval: %w", err)
 	}
-	prepare := &cretov1.PrepareApprovalRequest{Tenant: a.c.Tenant[:], Agent: a.c.ID[:], Action: action, IdempotencyKey: r.Key, Supersedes: r.Supersedes}
 	for taken := (nhi.Digest{}); ; {
-		plan, err := cretov1.NewToolServiceClient(a.c.Client).PrepareApproval(ctx, prepare)
+		plan, err := a.prepare(ctx, r, action)
 		switch {
 		case err != nil:
 			return nil, err
@@ -38,6 +40,21 @@ func (a *Agent) requestErasable(ctx context.Context, r Request, opts []EventOpti
 		}
 		taken = body.Key // by a concurrent request, which may have other parameters
 	}
+}
+
+// prepare finds out whether a request is a repeat, and which key and salt it must have. Only a node
+// can tell that for a request with a key, or one that follows an edit.
+func (a *Agent) prepare(ctx context.Context, r Request, action *cretov1.ApprovalAction) (*cretov1.PrepareApprovalResponse, error) {
+	if r.Key == "" && r.Supersedes == 0 {
+		return &cretov1.PrepareApprovalResponse{Plain: r.Operation == meterkind.Raise}, nil
+	}
+	plan, err := cretov1.NewToolServiceClient(a.c.Client).PrepareApproval(ctx, &cretov1.PrepareApprovalRequest{
+		Tenant: a.c.Tenant[:], Agent: a.c.ID[:], Action: action, IdempotencyKey: r.Key, Supersedes: r.Supersedes,
+	})
+	if code := status.Code(err); (code == codes.PermissionDenied || code == codes.NotFound) && ApprovalReason(err) != kind.ReasonTooMany {
+		return nil, fmt.Errorf("a request with an idempotency key, or after an edit, needs credentials that can read the agent's requests, such as its own token: %w", err)
+	}
+	return plan, err
 }
 
 // erasableBody returns the body to sign, and the option that attaches its arguments.

@@ -21,7 +21,7 @@ func (r *Request) parameters() ([]byte, error) {
 	return kind.CanonicalArguments(text)
 }
 
-// action returns the request's action as an erasable one.
+// action returns the request's action. Without Erasable, a node of release 0.8 would log its parameters.
 func (r *Request) action() (*cretov1.ApprovalAction, error) {
 	text, err := r.parameters()
 	if err != nil {

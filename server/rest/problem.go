@@ -28,8 +28,8 @@ type problem struct {
 	After  int64  `json:"retry_after_ms,omitempty"`
 	// Refusal describes the budget or quota that refused a reservation.
 	Refusal json.RawMessage `json:"refusal,omitempty"`
-	// Erasable is set when a request for approval is invalid. Earlier releases, which refuse the
-	// fields of erasable actions as unknown, do not set it, so a client can tell the two apart.
+	// Erasable is set when a request for approval is invalid. Without it, the SDKs of release 0.8 send
+	// the request again in the form that older nodes log permanently.
 	Erasable bool `json:"erasable_supported,omitempty"`
 }
 

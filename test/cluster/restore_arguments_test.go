@@ -42,7 +42,7 @@ func TestRestoreKeepsErasuresAndTotals(t *testing.T) {
 		agent, err := tenant.Act(bot, nhi.ID{})
 		h.ok(err)
 		o, err := agent.RequestApproval(ctx, creto.Request{
-			Operation: "pay", Resource: "invoice", Erasable: true, Parameters: map[string]any{"amount": amount, "payee": "acme", "note": note},
+			Operation: "pay", Resource: "invoice", Parameters: map[string]any{"amount": amount, "payee": "acme", "note": note},
 		})
 		if err != nil {
 			return 0, err

@@ -39,7 +39,7 @@ The tenant's policy sets the approvers and the deadline. If the policy allows th
 approval, no request is created and the exit code is 7.
 
 The parameters can be any JSON object up to 1 MiB. The log keeps only their salted digest, so they
-can be erased.
+can be erased. The operation, the resource and --run are logged permanently.
 
 --wait waits for the decision indefinitely unless you pass --timeout. After a timeout the exit
 code is 6 and the request stays open.`,
@@ -57,7 +57,7 @@ code is 6 and the request stays open.`,
 			if err != nil {
 				return err
 			}
-			req.Parameters, req.Erasable = params, true
+			req.Parameters = params
 			q, err := cmdenv.ParseQuantities(o.reserve)
 			if err != nil {
 				return err
@@ -79,11 +79,6 @@ code is 6 and the request stays open.`,
 			}
 			return asAgent(c.Context(), env, func(ctx context.Context, w *signing.Actor) error {
 				r, err := w.RequestApproval(ctx, req)
-				if _, notPlain := w.Action(req); notPlain == nil && cannotRead(err) {
-					env.Infof("warning: these credentials cannot read the agent's requests, so the parameters are logged and cannot be erased")
-					req.Erasable = false
-					r, err = w.RequestApproval(ctx, req)
-				}
 				if err != nil {
 					return err
 				}
@@ -115,12 +110,6 @@ code is 6 and the request stays open.`,
 	f.Uint64Var(&o.supersedes, "supersedes", 0, "number of the edited request whose suggested parameters these are")
 	f.BoolVar(&o.wait, "wait", false, "wait for the decision")
 	return c
-}
-
-// cannotRead reports whether a node refused a call because of the caller's role.
-func cannotRead(err error) bool {
-	code := status.Code(err)
-	return (code == codes.PermissionDenied || code == codes.NotFound) && creto.ApprovalReason(err) != kind.ReasonTooMany
 }
 
 // jsonParams reads a JSON object with whole numbers kept exact.
