@@ -15,10 +15,7 @@ import (
 	"github.com/creto-systems/creto/access/connection"
 	"github.com/creto-systems/creto/access/oauth"
 	"github.com/creto-systems/creto/access/scim"
-	"github.com/creto-systems/creto/billing/priced"
-	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/meter"
-	"github.com/creto-systems/creto/meter/catalog"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
 	"github.com/creto-systems/creto/oversight/mcpgateway"
@@ -65,7 +62,7 @@ func (s *Server) openAPI(services *grpc.Server, intercept grpc.StreamServerInter
 	a.recorder = &directRecorder{GatewayServiceClient: cretov1.NewGatewayServiceClient(a.conn), service: newUsageService(s), log: s.log, intercept: intercept}
 	h, err := rest.New(context.Background(), rest.Config{
 		Conn: a.conn, Gateway: a.recorder,
-		Resolver: rest.Catalogue{Plain: rest.Plain{NoAccount: s.noAccount}, Sources: s.fedMeters, Dimensions: s.eventDimensions(new(priced.Cache))},
+		Resolver: rest.Catalogue{Plain: rest.Plain{NoAccount: s.noAccount}, Config: s.eventConfig},
 		Authenticate: func(ctx context.Context, tenant nhi.ID, token string) (bool, error) {
 			valid, err := s.tokens.Authenticate(ctx, tenant, token)
 			return valid, toStatus(ctx, s.log, "authenticate", err)
@@ -119,16 +116,8 @@ func (s *Server) routes(jsonAPI, grpcWeb, web http.Handler, signIn *oauth.Server
 	})
 }
 
-// fedMeters are the meters that events over HTTP feed. They are read behind a barrier: whoever was told that a meter is defined can use it at any node.
-func (s *Server) fedMeters(ctx context.Context, tenant nhi.ID) (out map[string][]catalog.Definition, err error) {
-	if err = s.barrier(ctx); err == nil {
-		out, err = s.views.meterSources(tenant, s.domains.Sources.Sources)
-	}
-	return out, toStatus(ctx, s.log, "meters of events", err)
-}
-
 // noAccount says that a tenant has no account of an id; where the state cannot be read, that is left to Apply. It needs no barrier: a request has passed
-// that of fedMeters.
+// that of eventConfig.
 func (s *Server) noAccount(tenant, id nhi.ID) bool {
 	snap, err := s.ledger.Read()
 	if err != nil {
@@ -179,16 +168,4 @@ func (c innerCreds) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthInf
 
 func (c innerCreds) Clone() credentials.TransportCredentials {
 	return innerCreds{c.TransportCredentials.Clone(), c.callers}
-}
-
-// eventDimensions returns rest.Catalogue's Dimensions. That is called after fedMeters, whose barrier
-// makes a stale read current.
-func (s *Server) eventDimensions(books *priced.Cache) func(context.Context, nhi.ID) (map[string][]string, bool, error) {
-	return func(ctx context.Context, tenant nhi.ID) (priced map[string][]string, strict bool, err error) {
-		err = s.View(ctx, tenant, cretov1.Consistency_CONSISTENCY_STALE, func(v ledger.View, _ *cretov1.ReadInfo) error {
-			priced, strict = books.Priced(v), ledger.StrictAccess(v)
-			return nil
-		})
-		return priced, strict, toStatus(ctx, s.log, "dimensions of events", err)
-	}
 }

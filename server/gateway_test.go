@@ -279,3 +279,26 @@ func TestDropInsResolveNames(t *testing.T) {
 		}
 	}
 }
+
+// A guard declares a dimension for the usage under its link, and for no other.
+func TestGuardsDeclareDimensions(t *testing.T) {
+	lane.Integration(t)
+	s := openShop(t, DevConfig{Nodes: 1})
+	cc := s.dial(0, s.ReadToken, false)
+	guard := &registry.GuardBody{Text: `@id("no-m") forbid (principal, action, resource) when { context has dims.model && context.dims.model == "x" };`}
+	s.byAuthority(registry.KindGuard, guard)
+	owner, ownerKey := s.register(cc, registry.Human)
+	bot, botKey := s.register(cc, registry.Agent)
+	link := s.registerLink(cc, ownerKey, &registry.Link{
+		Issuer: owner, Subject: bot, SubjectKey: botKey.Public().ID(), Guards: guard.Digest(),
+		Scopes: []registry.Scope{{Actions: []string{"*"}, Resource: "*"}}, Purpose: registry.Purpose{Label: "test"},
+	})
+	guarded := s.newToken(registry.TokenCreateBody{Agent: bot, Link: link})
+	for i, token := range []string{guarded, s.token, guarded} {
+		results := must(s.record(0, token, s.used(fmt.Sprint(i), 1)))
+		event := must(cretov1.NewEventServiceClient(cc).GetEvent(t.Context(), &cretov1.GetEventRequest{Tenant: s.Tenant[:], Index: results[0].GetIndex()}))
+		if logged := bytes.Contains(event.GetEvent().GetPayload(), []byte("model")); logged != (token == guarded) || results[0].GetOutcome() != "accepted" {
+			t.Errorf("event %d: got %s, with the model logged: %t", i, results[0].GetOutcome(), logged)
+		}
+	}
+}

@@ -90,7 +90,7 @@ func TestNarrowRolesReachOnlyTheirServices(t *testing.T) {
 			"IdentityService/", "NameService/", "GatewayService/ListTokens", "MessageService/GetMailboxKeys", "MessageService/GetMessageProof",
 			"CredentialService/ListCredentials", "ExpiryService/ListExpiring", "WorkloadService/ListWorkloadBindings",
 			// Usage.
-			"InferenceService/", "MeterService/", "CatalogService/", "WatchService/", "BudgetService/GetBudget",
+			"InferenceService/", "GatewayService/GetDimensions", "MeterService/", "CatalogService/", "WatchService/", "BudgetService/GetBudget",
 			// Prices.
 			"BillingService/ListBooks", "BillingService/GetBook", "InvoiceService/GetBookText", "CostService/QueryCost", "CostService/StreamCost",
 		},

@@ -148,7 +148,7 @@ func (s *memberTenant) testEveryRPC(t *testing.T) {
 		return r
 	}
 	own, foreign := requests(s.ada), requests(s.bob)
-	noSubject := []protoreflect.Name{"Submit", "GetTenant", "GetHeads", "GetConsistency", "ListBooks", "ListCalls", "GetControls", "LookupName", "GetNames", "ListIdentities", "ListTokens", "ListRuns"}
+	noSubject := []protoreflect.Name{"Submit", "GetTenant", "GetDimensions", "GetHeads", "GetConsistency", "ListBooks", "ListCalls", "GetControls", "LookupName", "GetNames", "ListIdentities", "ListTokens", "ListRuns"}
 	for credential, cc := range map[string]*grpc.ClientConn{"SVID": s.dialMember(registry.Human, s.ada.id), "session": s.dial(0, s.ada.session, false)} {
 		check := func(m protoreflect.MethodDescriptor) {
 			method := fmt.Sprintf("/%s/%s", m.Parent().FullName(), m.Name())

@@ -54,8 +54,9 @@ var methods = map[string]rule{
 	cretov1.EventService_ListEvents_FullMethodName: of(roles.EventRead),
 	cretov1.EventService_TailEvents_FullMethodName: of(roles.EventRead),
 
-	cretov1.GatewayService_Record_FullMethodName:     of(roles.UsageRecord),
-	cretov1.GatewayService_ListTokens_FullMethodName: of(roles.IdentityRead),
+	cretov1.GatewayService_Record_FullMethodName:        of(roles.UsageRecord),
+	cretov1.GatewayService_ListTokens_FullMethodName:    of(roles.IdentityRead),
+	cretov1.GatewayService_GetDimensions_FullMethodName: of(roles.IdentityRead), // like GetTenant, for all who sign
 
 	cretov1.WorkloadService_ListWorkloadBindings_FullMethodName: of(roles.IdentityRead),
 

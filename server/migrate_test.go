@@ -182,7 +182,7 @@ func TestEventsFromOtherSystems(t *testing.T) {
 	m.expect("POST /api/v1/events", "< 404", "ends in a slash")
 }
 
-func TestStrictTenantKeepsUndeclaredPropertiesErasable(t *testing.T) {
+func TestUndeclaredPropertiesAreErasable(t *testing.T) {
 	lane.Integration(t)
 	m := startMigration(t, meterkind.MeterBody{Name: "logins", Kind: "login", Aggregation: meterkind.Count, GroupBy: []string{"method"}})
 	const email = "ada@example.org"
@@ -204,11 +204,6 @@ func TestStrictTenantKeepsUndeclaredPropertiesErasable(t *testing.T) {
 	}
 
 	m.expect(login("before"), `"sequenced"`)
-	if payload, _ := newest(); !bytes.Contains(payload, []byte(email)) {
-		t.Error("a tenant that is not strict did not record an undeclared dimension")
-	}
-	m.byAuthority(ledger.KindTenantStrict, &ledger.TenantStrictBody{Strict: true})
-	m.expect(login("before"), `"duplicate"`)
 	m.expect(login("after"), `"sequenced"`)
 	payload, addenda := newest()
 	if bytes.Contains(payload, []byte("email")) || bytes.Contains(payload, []byte(email)) || !bytes.Contains(payload, []byte("passkey")) || !strings.Contains(addenda, email) {

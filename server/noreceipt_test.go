@@ -22,7 +22,9 @@ func TestTokenEventIsCommittedWithoutReceipt(t *testing.T) {
 	token := &registry.Token{ID: sha256.Sum256([]byte(s.token)), Agent: s.service}
 	for i, server := range s.Servers() { // the leader and both followers
 		g := signer{server}
-		payload, _, err := newUsageService(server).Event(token, s.Tenant, s.used(fmt.Sprint(i), 1))
+		usage := s.used(fmt.Sprint(i), 1)
+		usage.Dims = nil // they would need an addendum
+		payload, _, err := newUsageService(server).Event(token, s.Tenant, usage, server.splitter(t.Context(), s.Tenant, token.Link))
 		if err != nil {
 			t.Fatal(err)
 		}

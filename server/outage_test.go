@@ -243,6 +243,7 @@ func (c *cluster) outageCalls(i int) []outageCall {
 
 		{row: "WatchService.Watch", as: token, req: &cretov1.WatchRequest{Tenant: tenant}},
 		{row: "WatchService.WatchRecalls", as: token, req: &cretov1.WatchRecallsRequest{Tenant: tenant, Holder: id}},
+		{row: "GatewayService.GetDimensions", as: token, req: &cretov1.GetDimensionsRequest{Tenant: tenant}},
 		{row: "CatalogService.ListMeters", as: token, req: &cretov1.ListMetersRequest{Tenant: tenant}},
 		{row: "CatalogService.ListMeters stale", as: token, req: &cretov1.ListMetersRequest{Tenant: tenant, Consistency: stale}},
 		{row: "CatalogService.GetMeter", as: token, req: &cretov1.GetMeterRequest{Tenant: tenant, Name: "images"}},

@@ -219,7 +219,7 @@ func TestAgentRoleOnEveryRPC(t *testing.T) {
 	} {
 		forTokens[name] = true
 	}
-	shared := map[protoreflect.Name]bool{"Submit": true, "GetTenant": true, "GetHeads": true, "GetConsistency": true, "GetTrust": true, "Join": true, "ListSandboxTemplates": true, "GetMailboxKeys": true, "ListCalls": true, "ListRuns": true}
+	shared := map[protoreflect.Name]bool{"Submit": true, "GetTenant": true, "GetDimensions": true, "GetHeads": true, "GetConsistency": true, "GetTrust": true, "Join": true, "ListSandboxTemplates": true, "GetMailboxKeys": true, "ListCalls": true, "ListRuns": true}
 	for credential, cc := range map[string]*grpc.ClientConn{"SVID": s.dialMember(registry.Agent, s.me.id), "token": s.dial(0, s.me.token, false)} {
 		limited := 0
 		check := func(m protoreflect.MethodDescriptor) {

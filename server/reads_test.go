@@ -55,6 +55,7 @@ var notReads = map[string]bool{
 	cretov1.ApprovalService_CancelApproval_FullMethodName:          true,
 	cretov1.ApprovalService_CommentOnApproval_FullMethodName:       true,
 	cretov1.ToolService_PrepareApproval_FullMethodName:             true, // the first step of a write
+	cretov1.GatewayService_GetDimensions_FullMethodName:            true, // the first step of a write
 	cretov1.ChangeService_RequestChange_FullMethodName:             true,
 	cretov1.LargeChangeService_StoreChangeChunk_FullMethodName:     true,
 	cretov1.SetupService_ClaimSetupRun_FullMethodName:              true,

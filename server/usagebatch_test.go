@@ -74,7 +74,9 @@ func TestUsageBatchKeepsRequestsApart(t *testing.T) {
 	}
 	for i, server := range s.Servers() { // the leader and both followers
 		event := func(token *registry.Token, id string, n uint64) []byte {
-			payload, _, err := newUsageService(server).Event(token, s.Tenant, s.used(fmt.Sprint(i, id), n))
+			usage := s.used(fmt.Sprint(i, id), n)
+			usage.Dims = nil // they would need an addendum
+			payload, _, err := newUsageService(server).Event(token, s.Tenant, usage, server.splitter(t.Context(), s.Tenant, token.Link))
 			if err != nil {
 				t.Fatal(err)
 			}

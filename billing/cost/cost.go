@@ -102,6 +102,8 @@ type Answer struct {
 	Books    []UsedBook // in time order; at least one
 	// OmittedGroups counts the groups with a value that a request's top_groups has left out.
 	OmittedGroups uint32
+	// Undeclared is set if usage cannot be grouped or selected, because it did not log a dimension.
+	Undeclared Undeclared
 	// LinkProducts has each link's direct cost by product.
 	LinkProducts map[nhi.LinkID]map[string]price.Decimal
 

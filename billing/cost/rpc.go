@@ -201,6 +201,9 @@ func (a *Answer) fill(res *cretov1.QueryCostResponse) {
 	if !a.Whole {
 		res.Why = "events of the window have been pruned, and are missing"
 	}
+	if a.Whole && a.Undeclared != (Undeclared{}) {
+		res.Exact, res.Why = false, a.Undeclared.String()
+	}
 	var amount price.Decimal
 	for _, c := range a.Charges {
 		n := len(res.Products)

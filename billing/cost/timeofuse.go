@@ -11,6 +11,7 @@ import (
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter"
 	"github.com/creto-systems/creto/meter/customer"
+	"github.com/creto-systems/creto/meter/dimension"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 )
@@ -152,7 +153,7 @@ func (w *window) takeUse(c *invoice.Cost) use {
 		path:    w.positionAt(nhi.ID(b), binary.BigEndian.Uint64(b[16:])).path,
 		callDay: date(binary.BigEndian.Uint32(b[24:])), day: date(binary.BigEndian.Uint32(b[len(b)-4:])),
 	}
-	if c.Group, u.provider = dims[:max(provider, 0)], dims[provider+1:]; u.provider == "" {
+	if c.Group, u.provider = dims[:max(provider, 0)], dims[provider+1:]; u.provider == "" || u.provider == dimension.NotDeclared {
 		u.provider = label[28 : len(label)-4]
 	}
 	return u

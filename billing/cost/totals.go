@@ -23,6 +23,8 @@ type totals struct {
 	groups   map[string]*Group
 	unpriced map[string]meterSet // by group
 
+	undeclared Undeclared
+
 	calls callCounter
 	usage ModelUsage
 	moved map[nhi.ID]bool
@@ -59,10 +61,18 @@ func (t *totals) adder(w *window) func(invoice.Cost) error {
 	return func(c invoice.Cost) error {
 		labeled := c
 		u := w.takeUse(&c)
-		if len(w.q.GroupValues) > 0 && t.groupKey(&c) != group {
+		lacking := w.q.lacking(c.Group)
+		isSelected := len(w.q.GroupValues) == 0 || t.groupKey(&c) == group
+		if !isSelected && lacking == "" {
 			return nil
 		}
 		path, chain, err := w.counts(&c, u.path)
+		if path != nil && lacking != "" && (t.undeclared.Meter == "" || c.Meter < t.undeclared.Meter) {
+			t.undeclared = Undeclared{Meter: c.Meter, Dimension: lacking}
+		}
+		if !isSelected {
+			return err
+		}
 		if source := (callSource{from: c.From, agent: c.Agent, link: c.Link}); err == nil && !w.q.AtTimeOfUse && !checked[source] {
 			var moved bool
 			if moved, err = w.movedSinceUse(&c, path); moved {
@@ -138,6 +148,7 @@ func (t *totals) addGroup(c *invoice.Cost, usage ModelUsage) {
 // fill writes the breakdowns into an answer.
 func (t *totals) fill(a *Answer, w *window) error {
 	a.Amount, a.LinkProducts, a.MovedAccounts = t.amount, make(map[nhi.LinkID]map[string]price.Decimal), len(t.moved)
+	a.Undeclared = t.undeclared
 	a.Usage, a.AccountUsage, a.LinkUsage = t.usage, make(map[nhi.ID]ModelUsage), make(map[nhi.LinkID]ModelUsage)
 	for _, x := range t.charges {
 		a.Charges = append(a.Charges, *x)

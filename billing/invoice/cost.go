@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/creto-systems/creto/ledger/verify"
+	"github.com/creto-systems/creto/meter/dimension"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/price"
 	"github.com/creto-systems/creto/nhi"
@@ -41,6 +42,11 @@ func (d *Draft) groupOf(dims []kind.Dim) string {
 	for _, x := range dims {
 		if i := slices.Index(d.groupBy, x.Name); i >= 0 {
 			values[i] = x.Value
+		}
+	}
+	for i, name := range d.groupBy {
+		if values[i] == "" && kind.Omitted(dims, name) {
+			values[i] = dimension.NotDeclared
 		}
 	}
 	return strings.Join(values, GroupSeparator)

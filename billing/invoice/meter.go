@@ -234,6 +234,12 @@ func ruledUses(out []use, meters []*meterOf, leaf *verify.Leaf, e said) (_ []use
 				dims[x.Name] = x.Value
 			}
 		}
+		// A meter that was defined after the event may need what the event did not log. Issued invoices
+		// have ignored that in the events of release 0.8.
+		if m.rule.Lacks(dims) != "" && !kind.OmittedByRelease08(dims) {
+			out, accounted = append(out, use{m.def.Name, nil, aggregate.Sample{N: max(s.N, 1)}}), append(accounted, m.def.Name)
+			continue
+		}
 		// What its own definition holds back is free by intent. A quantity of another name may still want a price.
 		if accounted = append(accounted, m.def.Name); !m.rule.Read(&s, dims) {
 			continue

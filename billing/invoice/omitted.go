@@ -22,3 +22,6 @@ func (m *meterOf) omittedDim(dims []kind.Dim) string {
 	}
 	return ""
 }
+
+// NotRecorded returns the dimension that a price needs and that the usage did not log, or "".
+func (u Unknown) NotRecorded() string { return u.Of[dimNotRecorded] }

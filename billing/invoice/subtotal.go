@@ -17,7 +17,7 @@ import (
 // and proofs do not use it.
 
 // subtotalVersion must change whenever Add counts a leaf differently or Subtotal changes.
-const subtotalVersion = 1
+const subtotalVersion = 2
 
 // Subtotal is the unpriced usage of one group in a range of leaves. It can be serialized.
 type Subtotal struct {

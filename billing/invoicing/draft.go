@@ -3,6 +3,7 @@ package invoicing
 import (
 	"context"
 	"crypto/rand"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -10,6 +11,7 @@ import (
 	"github.com/creto-systems/creto/billing/invoice"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/aggregate"
+	"github.com/creto-systems/creto/meter/dimension"
 	"github.com/creto-systems/creto/meter/price"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -130,6 +132,9 @@ func (s *Service) Finish(ctx context.Context, req *DraftRequest, draft *invoice.
 	}
 	for _, u := range inv.Unpriced {
 		why := "no charge in the price book matches it"
+		if name := u.NotRecorded(); name != "" {
+			why = fmt.Sprintf("dimension %.64q was not declared when it was recorded; approve the book first, or %s", name, dimension.HowToDeclare(u.Meter, name))
+		}
 		if strings.HasPrefix(u.Units, "-") {
 			why = "it reverses usage from an earlier period and belongs on that customer's invoice as an adjustment"
 		}

@@ -18,6 +18,7 @@ import (
 	"github.com/creto-systems/creto/internal/paging"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/catalog"
+	"github.com/creto-systems/creto/meter/dimension"
 	"github.com/creto-systems/creto/meter/ingest"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
@@ -72,9 +73,23 @@ func (c *Cluster) mapping(ctx context.Context) (cfg ingest.Config, now int64, er
 			external[d.GetName()] = d.GetExternal()
 		}
 	}
-	sources := catalog.SourcesOf(defined, func(d *catalog.Definition) bool { return external[d.Name] })
-	dimensions, err := c.priced(ctx)
-	return ingest.Config{Sources: sources, Priced: dimensions, Strict: tenant.GetStrict()}, tenant.GetRead().GetTimeNs(), err
+	cfg.Sources = catalog.SourcesOf(defined, func(d *catalog.Definition) bool { return external[d.Name] })
+	if cfg.Priced, err = c.priced(ctx); err != nil {
+		return cfg, 0, err
+	}
+	cfg.Policy, err = c.ofEveryEvent(ctx)
+	return cfg, tenant.GetRead().GetTimeNs(), err
+}
+
+// ofEveryEvent returns the dimensions that are declared for all usage, as those of policies are.
+func (c *Cluster) ofEveryEvent(ctx context.Context) ([]string, error) {
+	r, err := withTimeout(c, cretov1.NewGatewayServiceClient(c.Conn).GetDimensions)(ctx, &cretov1.GetDimensionsRequest{Tenant: c.Tenant[:]})
+	for _, d := range r.GetDeclared() {
+		if d.GetMeter() == dimension.EveryEvent {
+			return d.GetNames(), nil
+		}
+	}
+	return nil, err
 }
 
 // priced returns the dimensions of every approved, stored price book, as live ingestion does. Every

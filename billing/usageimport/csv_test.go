@@ -55,13 +55,13 @@ func TestTablesAreReadByTheMetersOfEachRow(t *testing.T) {
 		{"|", "gb", "ask;1.5 transfer;1,250", "", "ambiguous"},
 		{";", "gb;zone", "copy;1,250;us", "", "ambiguous"},
 		{",", "gb;zone", "copy;1.000;us", "", "ambiguous"},
-		{",", "gb;zone", "copy;1.250;eu", "[exact:1250][zone:eu]", ""},
+		{",", "gb;zone", "copy;1.250;eu", "[exact:1250][]", ""},
 		{",", "gb;zone", "copy;2;us", "[exact:2000 whole:2][zone:us]", ""},
 		{",", "User ID;Operation Type", "seat;bob;remove", "[seats:1][operation_type:remove userId:bob]", ""},
 		{",", "userId;Operation Type", "seat;bob;Remove", "", `meter seats needs "add" or "remove"`},
 		{",", "Pages;Ink", "job;3;colour", "[pages:3][ink:colour]", ""},
 		{",", "Model;Tier", "ask;small;gold", "[asks:1][model:small tier:gold]", ""},
-		{",", "gb;Model", "disk;1;small", "[storage:1][Model:small]", ""},
+		{",", "gb;Model", "disk;1;small", "[storage:1][]", ""},
 		{",", "Value;Zone", "eu_calls;2;eu eu_calls;3;us", "[eu_calls:2][zone:eu]", ""},
 		{",", "userId;user_id", "seat;a;b", "", "duplicate column"},
 		{",", "Source", "visit;ad", "", `column "Source" is the event's source`},
@@ -82,6 +82,10 @@ func TestTablesAreReadByTheMetersOfEachRow(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
+				if omits := body.Dims[kind.DimOmitted] != ""; omits != (ingest.DecodeStored(r.stored) != nil) {
+					t.Errorf("got the dimensions %v and the addendum %q, want one if any are omitted", body.Dims, r.stored)
+				}
+				delete(body.Dims, kind.DimOmitted)
 				events = append(events, strings.ReplaceAll(fmt.Sprintf("%v%v", body.Quantities, body.Dims), "map", ""))
 			}
 			if got := strings.Join(events, " "); got != c.want {

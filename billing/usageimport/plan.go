@@ -15,6 +15,7 @@ import (
 	"github.com/creto-systems/creto/internal/table"
 	"github.com/creto-systems/creto/internal/textfile"
 	"github.com/creto-systems/creto/meter/catalog"
+	"github.com/creto-systems/creto/meter/dimension"
 	"github.com/creto-systems/creto/meter/ingest"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
@@ -71,8 +72,9 @@ type record struct {
 	subject subject
 	account nhi.ID
 	body    []byte
-	done    bool // not to be sent
-	counted bool // by at least one meter
+	stored  []byte // the addendum, if the body omits properties
+	done    bool   // not to be sent
+	counted bool   // by at least one meter
 }
 
 // Prepare reads and checks a file of Lago events, CloudEvents or CSV rows. Errors call it name.
@@ -164,6 +166,11 @@ func (b *builder) add(line int, e *ingest.Event) error {
 	if r.body, err = body.Encode(); err != nil {
 		return err
 	}
+	if usage.Dims[kind.DimOmitted] != "" {
+		stored := ingest.Stored{Event: e}
+		r.stored = stored.Encode()
+		usage.Warnings = append(usage.Warnings, stored.Warnings...)
+	}
 	if first := b.byKey[body.Key]; first != nil {
 		if first.subject != r.subject || !bytes.Equal(first.body, r.body) {
 			return fmt.Errorf("ID %s belongs to a different event in line %d", textfile.Quote(e.ID), first.line)
@@ -247,11 +254,21 @@ func (b *builder) compare(key nhi.Digest, imported *nhi.Event) {
 	if r == nil || r.done {
 		return
 	}
-	if r.done = true; imported.Account == r.account && bytes.Equal(imported.Body, r.body) {
+	if r.done = true; imported.Account == r.account && sameImport(imported.Body, r.body) {
 		b.Duplicates++
 	} else {
 		b.Changed = append(b.Changed, r.line)
 	}
+}
+
+// sameImport reports whether two bodies can be of one event, whichever dimensions were declared.
+func sameImport(a, b []byte) bool {
+	if bytes.Equal(a, b) {
+		return true
+	}
+	x, errX := kind.DecodeImportBody(a)
+	y, errY := kind.DecodeImportBody(b)
+	return errX == nil && errY == nil && x.Time == y.Time && maps.Equal(x.Quantities, y.Quantities) && dimension.Agree(x.Dims, y.Dims)
 }
 
 func (b *builder) finish() *Plan {

@@ -19,7 +19,11 @@ func (p *Plan) Send(ctx context.Context, agent *creto.Agent, timeout time.Durati
 	for sent, limit := 0, 1; sent < len(p.records); limit = len(p.records) {
 		batch := agent.NewBatch()
 		for _, r := range p.records[sent:min(sent+limit, len(p.records))] {
-			err := batch.Add(kind.ImportUsage, r.body, creto.WithAccount(r.account))
+			opts := []creto.EventOption{creto.WithAccount(r.account)}
+			if r.stored != nil {
+				opts = append(opts, creto.WithAddendum(r.stored))
+			}
+			err := batch.Add(kind.ImportUsage, r.body, opts...)
 			if errors.Is(err, creto.ErrBatchFull) && batch.Len() > 0 {
 				break
 			}

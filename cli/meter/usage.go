@@ -58,7 +58,10 @@ func newUsageAddCmd(env *cmdenv.Env) *cobra.Command {
 
 --external-subscription and --external-customer select the customer by an ID from another
 system. Usage for an unknown ID is kept until you map the ID to a customer. These flags require
-a delegation that covers the root account.` + amountHelp,
+a delegation that covers the root account.
+
+A --dim is logged permanently only if a meter, price or policy declares it. Any other is stored
+in an erasable addendum, where prices and queries cannot use it.` + amountHelp,
 		Example: "  creto usage add input_tokens=1200 output_tokens=80 --agent bot --dim model=small",
 		Args: func(c *cobra.Command, args []string) error {
 			if o.answer != "" {
@@ -91,18 +94,17 @@ a delegation that covers the root account.` + amountHelp,
 			if o.lease == 0 && (o.from != 0 || o.to != 0) {
 				return exit.UsageError(errors.New("--from-seq and --to-seq require --lease"), "create a lease with `creto quota reserve`")
 			}
+			if _, err := b.Encode(); err != nil {
+				return exit.UsageError(err)
+			}
 			if o.subscription != "" || o.customer != "" {
 				if o.lease != 0 || o.subscription != "" && o.customer != "" {
 					return exit.UsageError(errors.New("use only one of --lease, --external-subscription and --external-customer"))
 				}
 				return externalUsage(c.Context(), env, &b, o.subscription, o.customer)
 			}
-			body, err := b.Encode()
-			if err != nil {
-				return exit.UsageError(err)
-			}
 			return signing.Act(c.Context(), env, signing.ByActor, func(ctx context.Context, w *signing.Actor) error {
-				r, err := w.Do(ctx, kind.Usage, body)
+				r, err := w.UsageWith(ctx, b)
 				if err != nil {
 					return err
 				}
@@ -116,7 +118,7 @@ a delegation that covers the root account.` + amountHelp,
 		},
 	}
 	f := c.Flags()
-	f.StringArrayVar(&o.dims, "dim", nil, "dimension to record, as NAME=VALUE (repeatable)")
+	f.StringArrayVar(&o.dims, "dim", nil, "dimension as NAME=VALUE; logged only if it is declared (repeatable)")
 	f.Uint64Var(&o.lease, "lease", 0, "lease to charge")
 	f.Uint64Var(&o.from, "from-seq", 0, "sequence number of the first spend from the lease")
 	f.Uint64Var(&o.to, "to-seq", 0, "sequence number after the last spend from the lease")

@@ -3,6 +3,7 @@ package meter
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/creto-systems/creto/access/names"
 	"github.com/creto-systems/creto/cli/cmdenv"
@@ -32,7 +33,11 @@ func externalUsage(ctx context.Context, env *cmdenv.Env, u *kind.UsageBody, subs
 		for _, q := range u.Quantities {
 			b.Quantities[q.Meter] = q.N
 		}
-		for _, d := range u.Dims {
+		logged, undeclared, err := w.SplitDimensions(ctx, u.Quantities, u.Dims)
+		if err != nil {
+			return err
+		}
+		for _, d := range logged {
 			b.Dims[d.Name] = d.Value
 		}
 		body, err := b.Encode()
@@ -40,7 +45,7 @@ func externalUsage(ctx context.Context, env *cmdenv.Env, u *kind.UsageBody, subs
 			return exit.UsageError(err)
 		}
 		p := names.Personal{ExternalIDs: []string{text}}
-		r, err := w.Do(ctx, kind.ExternalUsage, body, append(p.Addendum(), creto.WithAccount(w.Tenant()))...)
+		r, err := w.Do(ctx, kind.ExternalUsage, body, append(slices.Concat(p.Addendum(), undeclared), creto.WithAccount(w.Tenant()))...)
 		if err != nil {
 			return err
 		}

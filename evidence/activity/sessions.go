@@ -10,6 +10,7 @@ import (
 	"github.com/creto-systems/creto/access/names"
 	"github.com/creto-systems/creto/billing/unresolved"
 	"github.com/creto-systems/creto/ledger/verify"
+	"github.com/creto-systems/creto/meter/dimension"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/rpcarg"
@@ -66,7 +67,7 @@ func (s *Search) Sessions(ctx context.Context, price Pricer) (page []Session, er
 		return nil, err
 	}
 	open := calls.BySession()
-	groups := slices.DeleteFunc(cost.Groups, func(g *cretov1.GroupCost) bool { return g.Values[0] == "" })
+	groups := slices.DeleteFunc(cost.Groups, func(g *cretov1.GroupCost) bool { return g.Values[0] == "" || g.Values[0] == dimension.NotDeclared })
 	s.noteIf(true, "Sessions with measured usage: %d. The period starts at %s.", len(groups)+int(cost.OmittedGroups), formatTime(s.From))
 	s.noteIf(cost.OmittedGroups > 0 && len(groups) <= offset+s.Limit, "The list ends here. To see cheaper sessions, select a team or fewer days.")
 	s.noteIf(!cost.Exact, "The list is incomplete: %s.", cost.Why)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/creto-systems/creto/billing/pricebook"
 	"github.com/creto-systems/creto/ledger/verify"
+	"github.com/creto-systems/creto/meter/dimension"
 	"github.com/creto-systems/creto/meter/genai"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/money"
@@ -84,6 +85,9 @@ func (r Resolution) body(call *cretov1.OpenCall, book *price.Book) (*kind.CallSe
 		for _, q := range r.Usage {
 			b.Quantities[q.Meter] = q.N
 		}
+		if err := checkPriced(r.Dims, book); err != nil {
+			return nil, err
+		}
 		b.Dims = callDims(call, b.Quantities, r.Dims)
 		if err := b.Check(); err != nil {
 			return nil, err
@@ -117,6 +121,17 @@ func TokenTotals(quantities map[string]uint64) (input, output uint64) {
 		}
 	}
 	return input, output
+}
+
+// checkPriced refuses a dimension that selects no price, because a resolution is permanent.
+func checkPriced(dims map[string]string, book *price.Book) error {
+	for _, name := range slices.Sorted(maps.Keys(dims)) {
+		selects := func(c price.Charge) bool { return len(c.Where[name]) > 0 || slices.Contains(c.GroupBy, name) }
+		if !slices.Contains(dimension.Standard[kind.TokensInput], name) && !slices.ContainsFunc(book.Charges, selects) {
+			return fmt.Errorf("dimension %.64q selects no price in book %q; leave it out", name, book.ID)
+		}
+	}
+	return nil
 }
 
 func callDims(call *cretov1.OpenCall, quantities map[string]uint64, given map[string]string) map[string]string {

@@ -59,3 +59,11 @@ func TestResolutionBody(t *testing.T) {
 		t.Errorf("running call with force: %v", err)
 	}
 }
+
+func TestResolutionRefusesADimensionWithoutAPrice(t *testing.T) {
+	call := &cretov1.OpenCall{Id: 9, Model: "large", Provider: "acme", Currency: "USD", MaxCost: "2"}
+	r := Resolution{Usage: []verify.Quantity{{Meter: kind.TokensInput, N: 1}}, Dims: map[string]string{"email": "ada@example.org"}}
+	if b, err := r.body(call, testBook); err == nil {
+		t.Errorf("got %+v, want an error", b)
+	}
+}

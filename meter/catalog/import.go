@@ -85,6 +85,12 @@ func (w *measuring) imported(e *ledger.StoredEvent) error {
 	if err != nil {
 		return err
 	}
+	if _, reported := b.Quantities[w.rule.Quantity]; reported || w.rule.Quantity == "" {
+		if name := w.lacking(b.Time, b.Dims); name != "" {
+			w.noteUndeclared(name, b.Time)
+			return nil
+		}
+	}
 	s, ok := w.rule.Imported(e.Index, b)
 	if !ok || !aggregate.Passes(b.Dims, w.q.Filters) {
 		return nil

@@ -128,6 +128,9 @@ func Measure(ctx context.Context, m *meter.Meter, s *ledger.Snapshot, t ledger.T
 	if err != nil {
 		return nil, err
 	}
+	if w.undeclared != nil {
+		return nil, w.undeclared
+	}
 	a := &Answer{Definition: w.said, Whole: whole && (summed || w.first >= since || w.end == 0)}
 	if w.until != complete {
 		a.Until = w.until
@@ -162,6 +165,8 @@ type measuring struct {
 	rows     map[string]*Row
 	keys     int             // that they remember
 	under    map[nhi.ID]bool // whether an account is one of the question's or lies below one
+
+	undeclared *UndeclaredError
 }
 
 func (w *measuring) begin(m *meter.Meter) (err error) {
@@ -315,15 +320,20 @@ func (w *measuring) event(e *ledger.StoredEvent) error {
 	if !w.q.Agent.IsZero() && w.agent(e.Leaf) != w.q.Agent {
 		return nil
 	}
-	parts, err := Parts(e, &w.rule)
+	var lacking string
+	parts, err := partsOf(e, &w.rule, func(dims map[string]string) { lacking = cmp.Or(lacking, w.lacking(e.Leaf.Time, dims)) })
 	parts = slices.DeleteFunc(parts, func(p Part) bool { return !aggregate.Passes(p.Dims, w.q.Filters) })
-	if err != nil || len(parts) == 0 {
+	if err != nil || len(parts) == 0 && lacking == "" {
 		return err
 	}
 	if len(w.q.Accounts) > 0 {
 		if under, err := w.isUnder(e); err != nil || !under {
 			return err
 		}
+	}
+	if lacking != "" {
+		w.noteUndeclared(lacking, e.Leaf.Time)
+		return nil
 	}
 	if e.Index < w.scaled {
 		return &ScaleError{Meter: w.q.Meter, Index: w.scaled}

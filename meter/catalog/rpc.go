@@ -45,7 +45,10 @@ func toStatus(err error) error {
 	var bad *kind.InvalidError
 	var scale *ScaleError
 	var precision *PrecisionError
+	var undeclared *UndeclaredError
 	switch {
+	case errors.As(err, &undeclared):
+		return status.Error(codes.FailedPrecondition, undeclared.Error())
 	case errors.As(err, &precision):
 		return status.Error(codes.FailedPrecondition, precision.Error())
 	case errors.As(err, &scale):

@@ -54,9 +54,17 @@ type Part struct {
 
 // Parts returns what an event adds to a meter after its filters: one sample, or one for each item of
 // a model call.
-func Parts(e *ledger.StoredEvent, r *aggregate.Rule) (parts []Part, err error) {
+func Parts(e *ledger.StoredEvent, r *aggregate.Rule) ([]Part, error) {
+	return partsOf(e, r, func(map[string]string) {})
+}
+
+// partsOf is Parts. It also calls see with the dimensions of each part, before the filters apply.
+func partsOf(e *ledger.StoredEvent, r *aggregate.Rule, see func(dims map[string]string)) (parts []Part, err error) {
 	add := func(leaf *verify.Leaf, dims map[string]string, sent int64) {
 		s, ok := r.Sample(leaf)
+		if ok {
+			see(dims)
+		}
 		if r.SetEventTime(&s, sent); ok && r.Read(&s, dims) {
 			parts = append(parts, Part{s, dims})
 		}

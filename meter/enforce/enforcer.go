@@ -27,7 +27,7 @@ const (
 	maxVerdicts = 128 << 10 // decisions that are remembered
 	maxPaths    = 16 << 10  // accounts whose place in the tree is remembered
 	maxEvents   = 256       // of one request,
-	maxBodies   = 60 << 10  // and the bytes of their bodies: with all else they say, they fit under one signature
+	maxBodies   = 16 << 10  // and the bytes of their bodies: with their addenda and all else, they fit under one signature
 	markSteps   = 8         // in how many steps a lease's mark rises
 	firstUnits  = 16        // a first lease has room for so many spends like the one that wants it
 	denialTime  = 250 * time.Millisecond

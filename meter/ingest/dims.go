@@ -51,39 +51,25 @@ func (r *reading) declarePriced(meter string, dims []string) {
 	}
 }
 
-// chooseDims records the declared dimensions, and then other properties while there is room.
-func (r *reading) chooseDims(declaredOnly bool) error {
+// chooseDims records the declared dimensions, and marks the other properties as omitted.
+func (r *reading) chooseDims() error {
 	for _, name := range slices.Sorted(maps.Keys(r.declared)) {
 		if err := r.addDeclared(name); err != nil {
 			return err
 		}
 	}
 	if len(r.dims) > kind.MaxDims {
-		return fmt.Errorf("meters and prices need %d dimensions of this event (%s); the limit is %d",
+		return fmt.Errorf("meters, prices and policies need %d dimensions of this event (%s); the limit is %d",
 			len(r.dims), strings.Join(slices.Sorted(maps.Keys(r.dims)), ", "), kind.MaxDims)
 	}
-	var omitted, optional []string
-	for _, name := range slices.Sorted(maps.Keys(r.event.Properties)) {
-		value := r.event.Properties[name]
-		if _, recorded := r.dims[name]; recorded || value == nil || r.amounts[name] {
-			continue
-		}
-		text, ok := scalarText(value)
-		if declaredOnly || !ok || !usableDim(name, text) || len(r.dims) == kind.MaxDims || !r.hasFreeKey(name) {
-			omitted = r.appendOmitted(omitted, name, value)
-			continue
-		}
-		r.dims[name], optional = text, append(optional, name)
+	var omitted []string
+	for name, value := range r.event.Properties {
+		omitted = r.appendOmitted(omitted, name, value)
 	}
 	if len(omitted) == 0 {
 		return nil
 	}
 	// The marker lets billing detect a later price that needs one of the omitted properties.
-	if len(r.dims) == kind.MaxDims && len(optional) > 0 {
-		last := optional[len(optional)-1]
-		delete(r.dims, last)
-		omitted = append(omitted, last)
-	}
 	if marker, ok := kind.OmittedDim(omitted, slices.Collect(maps.Keys(r.declared))); ok && len(r.dims) < kind.MaxDims {
 		r.dims[marker.Name] = marker.Value
 	} else {
@@ -136,18 +122,4 @@ func (r *reading) addDeclared(name string) error {
 func usableDim(name, value string) bool {
 	_, policiesCanRead := authz.ContextKey(name)
 	return policiesCanRead && len(name) <= kind.MaxDimSize && len(value) <= kind.MaxDimSize && !strings.HasPrefix(name, reservedPrefix)
-}
-
-// hasFreeKey reports whether policies would see an undeclared property under its own name, and no
-// other dimension under the same key.
-func (r *reading) hasFreeKey(name string) bool {
-	if key, _ := authz.ContextKey(name); key != name {
-		return false
-	}
-	for other := range r.dims {
-		if key, _ := authz.ContextKey(other); key == name {
-			return false
-		}
-	}
-	return true
 }

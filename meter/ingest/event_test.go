@@ -141,12 +141,12 @@ func TestStored(t *testing.T) {
 
 // FuzzEvent checks that any event is either refused or becomes usage that the ledger can store.
 func FuzzEvent(f *testing.F) {
-	f.Add(`{"specversion": "1.0", "id": "1", "source": "s", "type": "print", "data": {"job": {"sheetCount": 5, "ink": "red"}, "trays": [{"name": "a"}]}}`, false)
-	f.Add(`{"transaction_id": 1, "external_subscription_id": "s", "code": "level", "timestamp": "1.25", "properties": {"gb": "-1.5", "": []}}`, true)
-	f.Add(`{"specversion": "1.0", "id": "1", "source": "s", "type": "gen_ai", "data": {"gen_ai.usage.input_tokens": 1}}`, true)
-	f.Add(`[`, false)
+	f.Add(`{"specversion": "1.0", "id": "1", "source": "s", "type": "print", "data": {"job": {"sheetCount": 5, "ink": "red"}, "trays": [{"name": "a"}]}}`)
+	f.Add(`{"transaction_id": 1, "external_subscription_id": "s", "code": "level", "timestamp": "1.25", "properties": {"gb": "-1.5", "": []}}`)
+	f.Add(`{"specversion": "1.0", "id": "1", "source": "s", "type": "gen_ai", "data": {"gen_ai.usage.input_tokens": 1}}`)
+	f.Add(`[`)
 	sources := testSources(f)
-	f.Fuzz(func(t *testing.T, raw string, strict bool) {
+	f.Fuzz(func(t *testing.T, raw string) {
 		e, err := ParseCloudEvent([]byte(raw))
 		if err != nil {
 			if e, err = ParseLagoEvent([]byte(raw)); err != nil {
@@ -156,8 +156,10 @@ func FuzzEvent(f *testing.F) {
 		if n := len((&Stored{Event: e}).Encode()); n > MaxStored || e.Time < 0 {
 			t.Errorf("got a copy of %d bytes and time %d", n, e.Time)
 		}
-		if u, err := NewMapper(Config{Sources: sources, Strict: strict}).Map(e); err == nil {
+		m := NewMapper(Config{Sources: sources})
+		if u, err := m.Map(e); err == nil {
 			checkEncodes(t, u)
+			checkDeclared(t, m, u)
 		}
 	})
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/aggregate"
 	"github.com/creto-systems/creto/meter/catalog"
+	"github.com/creto-systems/creto/meter/dimension"
 	"github.com/creto-systems/creto/meter/genai"
 	"github.com/creto-systems/creto/meter/kind"
 )
@@ -29,8 +30,8 @@ type Config struct {
 	Sources map[string][]catalog.Definition
 	// Priced lists, by meter name, the dimensions that the tenant's prices select or group by.
 	Priced map[string][]string
-	// Strict records only the dimensions that a meter or a price declares.
-	Strict bool
+	// Policy lists the dimensions that policies read.
+	Policy []string
 }
 
 // Usage is what an event adds to the permanent log.
@@ -49,16 +50,20 @@ type Mapper struct {
 	// readers lists the meters that aggregate recorded usage of any event type, by the quantity
 	// that they read. Meters that read every event are under "".
 	readers map[string][]*catalog.Definition
+	// external has the meters of an event type, by name.
+	external map[string]*catalog.Definition
 }
 
 // NewMapper returns a Mapper for one tenant. It keeps cfg's maps and does not modify them.
 func NewMapper(cfg Config) *Mapper {
-	m := &Mapper{cfg: cfg, readers: make(map[string][]*catalog.Definition)}
+	m := &Mapper{cfg: cfg, readers: make(map[string][]*catalog.Definition), external: make(map[string]*catalog.Definition)}
 	for _, meters := range cfg.Sources {
 		for i := range meters {
 			if d := &meters[i]; d.Kind == "" {
 				quantity := aggregate.NewRule(&d.MeterBody, false).Quantity
 				m.readers[quantity] = append(m.readers[quantity], d)
+			} else {
+				m.external[d.Name] = d
 			}
 		}
 	}
@@ -73,10 +78,9 @@ func (m *Mapper) Map(e *Event) (*Usage, error) {
 		dims: make(map[string]string), declared: make(map[string]string),
 	}
 	meters := m.cfg.Sources[e.Type]
-	isSpan := len(meters) == 0 && e.Type == spanType
 	var err error
 	switch {
-	case isSpan:
+	case len(meters) == 0 && e.Type == spanType:
 		err = r.readSpan()
 	case len(meters) == 0:
 		err = r.readUndefined()
@@ -92,23 +96,14 @@ func (m *Mapper) Map(e *Event) (*Usage, error) {
 	u := &Usage{Dims: r.dims}
 	for _, name := range slices.Sorted(maps.Keys(r.quantities)) {
 		u.Quantities = append(u.Quantities, verify.Quantity{Meter: name, N: r.quantities[name]})
-		r.declarePriced(name, m.cfg.Priced[name])
-		m.declareReaders(r, name)
+		m.declare(r, name)
 	}
-	m.declareReaders(r, "")
-	// Span attributes can hold prompts, so they are recorded only if declared.
-	if err := r.chooseDims(m.cfg.Strict || isSpan); err != nil {
+	m.declare(r, dimension.EveryEvent)
+	if err := r.chooseDims(); err != nil {
 		return nil, err
 	}
 	u.Warnings, u.Missing = r.warnings, r.missing
 	return u, nil
-}
-
-func (m *Mapper) declareReaders(r *reading, quantity string) {
-	for _, d := range m.readers[quantity] {
-		r.declareMeter(d, quantity != "")
-		r.declarePriced(d.Name, m.cfg.Priced[d.Name])
-	}
 }
 
 // reading is the state of mapping one event.
@@ -198,7 +193,9 @@ func (r *reading) readMeters(meters []catalog.Definition) error {
 		} else if err != nil {
 			return err
 		}
-		r.declareMeter(d, counted)
+		if counted {
+			r.declareMeter(d, true)
+		}
 	}
 	if len(r.quantities) == 0 {
 		r.quantities[catalog.Unmetered] = 0

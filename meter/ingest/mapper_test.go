@@ -54,11 +54,21 @@ func mapEvent(t *testing.T, cfg Config, eventType, properties string) (*Usage, e
 	if err := Decode([]byte(properties), &e.Properties); err != nil {
 		t.Fatal(err)
 	}
-	u, err := NewMapper(cfg).Map(e)
+	m := NewMapper(cfg)
+	u, err := m.Map(e)
 	if err == nil {
 		checkEncodes(t, u)
+		checkDeclared(t, m, u)
 	}
 	return u, err
+}
+
+// checkDeclared checks that the usage API, which the result passes, moves none of its dimensions.
+func checkDeclared(t *testing.T, m *Mapper, u *Usage) {
+	t.Helper()
+	if declared := m.Declared(); !declared.HasAll(u.Quantities, dimsOf(u)) {
+		t.Errorf("%+v has a dimension that is not in %v", u, declared)
+	}
 }
 
 func dimsOf(u *Usage) (dims []kind.Dim) {
@@ -95,7 +105,7 @@ func TestMap(t *testing.T) {
 	for _, tt := range []struct{ name, eventType, properties, want string }{
 		{"several meters", "prompt", `{"tokens": 123, "model": "m"}`, `prompt_tokens=123 prompts=1 {"model":"m"}`},
 		{"scale and boolean filter", "prompt", `{"tokens": "7", "timed": true, "seconds": 1.25, "error": "late"}`,
-			`prompt_errors=1 prompt_seconds=1250 prompt_tokens=7 prompts=1 {"error":"late","timed":"true"}`},
+			`prompt_errors=1 prompt_seconds=1250 prompt_tokens=7 prompts=1 {"timed":"true"}`},
 		{"zero", "prompt", `{"tokens": 0}`, `prompt_tokens=0 prompts=1 {}`},
 		{"exponent", "prompt", `{"tokens": 1.2e3}`, `prompt_tokens=1200 prompts=1 {}`},
 		{"one meter lacks its property", "prompt", `{"tokens": null}`,
@@ -126,7 +136,7 @@ func TestMap(t *testing.T) {
 		{"nested amount, filter and group", "print", `{"job": {"sheetCount": 5, "ink": "red"}, "trays": [{"name": "top"}]}`,
 			`sheets=5 {"job.ink":"red","trays.0.name":"top"}`},
 		{"flattened keys", "print", `{"job.sheetCount": 5, "job.ink": "red"}`, `sheets=5 {"job.ink":"red"}`},
-		{"nested filter does not match", "print", `{"job": {"sheetCount": 5, "ink": "blue"}}`, `unmetered=0 {"job.ink":"blue"}`},
+		{"nested filter does not match", "print", `{"job": {"sheetCount": 5, "ink": "blue"}}`, `unmetered=0 {}`},
 		{"filter on an array", "call", `{"plan": ["pro"]}`,
 			`unmetered=0 {} meter paid_calls did not count the event: its filter cannot match property "plan", which is an object or array`},
 		{"JSONPath", "order", `{"items": [{"unit count": 7}, {"unit count": 8}]}`, `first_item=7 {}`},
@@ -137,7 +147,7 @@ func TestMap(t *testing.T) {
 
 		{"amount named after the meter", "call", `{"plan": "pro", "paid_calls": 3}`, `paid_calls=3 {"plan":"pro"}`},
 		{"amount that is also a dimension", "storage", `{"gb": 5}`, `gb=5 {"gb":"5"}`},
-		{"undefined type", "tokens", `{"value": 5, "cached": 2, "stream": false, "more": {"a": 1}}`, `tokens=5 {"cached":"2","stream":"false"}`},
+		{"undefined type", "tokens", `{"value": 5, "cached": 2, "stream": false, "more": {"a": 1}}`, `tokens=5 {}`},
 		{"undefined type without an amount", "calls", `{}`, `calls=1 {}`},
 		{"undefined type that is no meter name", "Page View", `{}`,
 			`no meter reads event type "Page View", and it is not a valid meter name; define a meter with this type as its kind`},
@@ -157,12 +167,13 @@ func TestMap(t *testing.T) {
 	}
 }
 
-func TestStrictRecordsOnlyDeclaredDimensions(t *testing.T) {
-	cfg := Config{Sources: testSources(t), Strict: true, Priced: map[string][]string{"visits": {"geo.country"}, "big_gpu": {"region"}}}
+func TestRecordsOnlyDeclaredDimensions(t *testing.T) {
+	cfg := Config{Sources: testSources(t), Policy: []string{"tier"}, Priced: map[string][]string{"visits": {"geo.country"}, "big_gpu": {"region"}}}
 	for _, tt := range []struct{ name, eventType, properties, want string }{
 		{"group and price", "visit", `{"zone": "a", "email": "ada@example.org", "geo": {"country": "de", "ip": "192.0.2.1"}}`,
 			`visits=1 {"geo.country":"de","zone":"a"}`},
 		{"another meter reads the same quantity", "gpu", `{"value": 1, "size": "big", "region": "eu", "user": "ada"}`, `gpu=1000 {"region":"eu","size":"big"}`},
+		{"policy", "tokens", `{"value": 5, "tier": "gold", "user": "ada"}`, `tokens=5 {"tier":"gold"}`},
 		{"removal", "level", `{"gb": 1, "operation_type": "remove", "user": "ada"}`, `level=10 {"operation_type":"remove"}`},
 		{"undefined type", "tokens", `{"value": 5, "user": "ada"}`, `tokens=5 {}`},
 		{"unusable priced dimension", "visit", `{"geo": {"country": []}}`,
@@ -176,26 +187,24 @@ func TestStrictRecordsOnlyDeclaredDimensions(t *testing.T) {
 
 // Every property is either a dimension or marked as omitted, and declared ones are dimensions.
 func TestNoPropertyIsDroppedSilently(t *testing.T) {
-	for _, strict := range []bool{false, true} {
-		for n := range 40 {
-			names := []string{"zone", "zzz", "geo.city", "tags.1"}
-			properties := `{"zone": "a", "zzz": "b", "geo": {"city": "c"}, "tags": ["d", "e"]`
-			for i := range n {
-				names = append(names, fmt.Sprint("p", i))
-				properties += fmt.Sprintf(`, "p%d": "x"`, i)
+	for n := range 40 {
+		names := []string{"zone", "zzz", "geo.city", "tags.1"}
+		properties := `{"zone": "a", "zzz": "b", "geo": {"city": "c"}, "tags": ["d", "e"]`
+		for i := range n {
+			names = append(names, fmt.Sprint("p", i))
+			properties += fmt.Sprintf(`, "p%d": "x"`, i)
+		}
+		u, err := mapEvent(t, Config{Sources: testSources(t), Priced: map[string][]string{"visits": {"zzz"}}}, "visit", properties+"}")
+		if err != nil || u.Dims["zone"] != "a" || u.Dims["zzz"] != "b" {
+			t.Fatalf("%d properties: got %+v, %v, want zone and zzz", n, u, err)
+		}
+		for _, name := range names {
+			if _, recorded := u.Dims[name]; recorded == kind.Omitted(dimsOf(u), name) {
+				t.Errorf("%d properties: %s is recorded: %t, and so is its omission", n, name, recorded)
 			}
-			u, err := mapEvent(t, Config{Sources: testSources(t), Strict: strict, Priced: map[string][]string{"visits": {"zzz"}}}, "visit", properties+"}")
-			if err != nil || u.Dims["zone"] != "a" || u.Dims["zzz"] != "b" {
-				t.Fatalf("strict %t, %d properties: got %+v, %v, want zone and zzz", strict, n, u, err)
-			}
-			for _, name := range names {
-				if _, recorded := u.Dims[name]; recorded == kind.Omitted(dimsOf(u), name) {
-					t.Errorf("strict %t, %d properties: %s is recorded: %t, and so is its omission", strict, n, name, recorded)
-				}
-			}
-			if kind.Omitted(dimsOf(u), "region") {
-				t.Errorf("strict %t, %d properties: an absent property is marked as omitted", strict, n)
-			}
+		}
+		if kind.Omitted(dimsOf(u), "region") {
+			t.Errorf("%d properties: an absent property is marked as omitted", n)
 		}
 	}
 }
@@ -220,7 +229,7 @@ func TestMarkerExcludesDeclaredDimensions(t *testing.T) {
 			for i := range n {
 				properties = append(properties, fmt.Sprintf(`"p%d_%d": 1`, shape, i))
 			}
-			u, err := mapEvent(t, Config{Strict: true, Priced: map[string][]string{"calls": declared}}, "calls", "{"+strings.Join(properties, ",")+"}")
+			u, err := mapEvent(t, Config{Priced: map[string][]string{"calls": declared}}, "calls", "{"+strings.Join(properties, ",")+"}")
 			if err != nil || (u.Dims[kind.DimOmitted] == "") != (n == 1000) || (len(u.Warnings) == 1) != (n == 1000) {
 				t.Fatalf("%d properties: got %+v, %v, want a marker for 100 and a warning for 1000", n, u, err)
 			}

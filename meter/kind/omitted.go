@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// DimOmitted is the dimension that says which properties of an outside event were not recorded as
+// DimOmitted is the dimension that says which properties of an event were not recorded as
 // dimensions. Its value is a Bloom filter of their names in base64, so it has a bounded size and
 // does not spell out the names.
 const DimOmitted = "creto.omitted"
@@ -19,6 +19,8 @@ const (
 	maxFilterBytes     = MaxDimSize / 4 * 3
 	filterProbes       = 8
 	filterSeeds        = 16
+	// firstSeed tells these markers from those up to release 0.8, whose seeds are lower.
+	firstSeed = 16
 )
 
 // OmittedDim returns the dimension that marks the named properties as omitted. A path into an
@@ -35,7 +37,7 @@ func OmittedDim(names, needed []string) (d Dim, ok bool) {
 	filter := make(nameFilter, min(max(1+len(keys)*filterBytesPerName, minFilterBytes), maxFilterBytes))
 	for seed := range byte(filterSeeds) {
 		clear(filter)
-		filter[0] = seed
+		filter[0] = firstSeed + seed
 		for key := range keys {
 			filter.add(key)
 		}
@@ -44,6 +46,33 @@ func OmittedDim(names, needed []string) (d Dim, ok bool) {
 		}
 	}
 	return Dim{}, false
+}
+
+// MarkOmitted returns a marker that also has these names, or the zero Dim if it is not a marker.
+func MarkOmitted(marker Dim, names []string) Dim {
+	filter := decodeFilter(marker.Value)
+	if filter == nil {
+		return Dim{}
+	}
+	for _, name := range names {
+		filter.add(name)
+	}
+	return Dim{Name: DimOmitted, Value: base64.RawURLEncoding.EncodeToString(filter)}
+}
+
+// OmittedByRelease08 reports whether an event's marker is from release 0.8 or earlier.
+func OmittedByRelease08(dims map[string]string) bool {
+	filter := decodeFilter(dims[DimOmitted])
+	return filter != nil && filter[0] < firstSeed
+}
+
+// OmittedFrom is Omitted for dimensions in a map.
+func OmittedFrom(dims map[string]string, name string) bool {
+	if _, recorded := dims[name]; recorded {
+		return false
+	}
+	filter := decodeFilter(dims[DimOmitted])
+	return filter != nil && filter.has(name)
 }
 
 // Omitted reports whether an event with these dimensions had a property of this name that was not
@@ -56,10 +85,18 @@ func Omitted(dims []Dim, name string) bool {
 		case name:
 			return false
 		case DimOmitted:
-			filter, _ = base64.RawURLEncoding.DecodeString(d.Value) // an invalid marker marks nothing
+			filter = decodeFilter(d.Value)
 		}
 	}
-	return len(filter) > 1 && filter.has(name)
+	return filter != nil && filter.has(name)
+}
+
+// decodeFilter returns nil for a marker that marks nothing.
+func decodeFilter(marker string) nameFilter {
+	if filter, _ := base64.RawURLEncoding.DecodeString(marker); len(filter) > 1 {
+		return filter
+	}
+	return nil
 }
 
 // nameFilter is a seed byte followed by the bits of a Bloom filter.

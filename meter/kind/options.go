@@ -5,6 +5,7 @@ import (
 	"math/big"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/creto-systems/creto/nhi/canon"
 )
@@ -67,6 +68,12 @@ const negativePrefix = "creto.negative."
 // dimension, so reject a negative amount for any other meter.
 func NegativeDim(quantity string, n uint64) Dim {
 	return Dim{Name: negativePrefix + quantity, Value: strconv.FormatUint(n, 10)}
+}
+
+// IsNegativeDim reports whether name is that of a quantity's NegativeDim.
+func IsNegativeDim(name, quantity string) bool {
+	rest, ok := strings.CutPrefix(name, negativePrefix)
+	return ok && rest == quantity
 }
 
 // NegativeAmount returns n if dims contain NegativeDim(quantity, n).

@@ -15,6 +15,7 @@ import (
 
 	"github.com/creto-systems/creto/ledger/edge"
 	"github.com/creto-systems/creto/ledger/verify"
+	"github.com/creto-systems/creto/meter/dimension"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/subaccount"
 	"github.com/creto-systems/creto/nhi"
@@ -22,7 +23,7 @@ import (
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
-// Service implements Record of GatewayService. The caller is authorized before a method runs.
+// Service implements Record and GetDimensions of GatewayService. The caller is authorized before a method runs.
 type Service struct {
 	LedgerID nhi.Digest
 	Now      func() int64 // the ledger's clock, in Unix nanoseconds
@@ -30,6 +31,8 @@ type Service struct {
 	Token func(ctx context.Context, tenant nhi.ID) (*registry.Token, error)
 	// CustomerAccount returns the account that a token charges for a customer, which it may create.
 	CustomerAccount func(ctx context.Context, tenant nhi.ID, token *registry.Token, customerID string) (nhi.ID, error)
+	// Splitter returns what separates the declared dimensions in one request under a link.
+	Splitter func(ctx context.Context, tenant nhi.ID, link nhi.LinkID) *dimension.Splitter
 	// Commit signs a token's encoded events with the node's key and submits them.
 	Commit func(ctx context.Context, tenant nhi.ID, token *registry.Token, payloads [][]byte, addenda [][]nhi.Addendum) (*cretov1.SubmitResponse, error)
 }
@@ -45,6 +48,7 @@ func (s *Service) Record(ctx context.Context, req *cretov1.RecordRequest) (*cret
 	var addenda [][]nhi.Addendum // by payload
 	var places []int             // of payloads in the request
 	out := make([]*cretov1.Result, len(req.GetUsage()))
+	splitter := s.Splitter(ctx, tenant, token.Link)
 	for i, u := range req.GetUsage() {
 		var p []byte
 		var a []nhi.Addendum
@@ -53,7 +57,10 @@ func (s *Service) Record(ctx context.Context, req *cretov1.RecordRequest) (*cret
 			return nil, err
 		}
 		if err == nil {
-			p, a, err = s.Event(token, tenant, u)
+			p, a, err = s.Event(token, tenant, u, splitter)
+		}
+		if failed, ok := errors.AsType[readError](err); ok {
+			return nil, failed.error
 		}
 		if err != nil {
 			out[i] = &cretov1.Result{
@@ -94,8 +101,8 @@ func (s *Service) withCustomerAccount(ctx context.Context, tenant nhi.ID, token 
 }
 
 // Event is what a token's agent would sign, had it a key at hand. Its id and intent depend on what the caller sent and on nothing
-// that is this node's, so the same through another node is the same event.
-func (s *Service) Event(t *registry.Token, tenant nhi.ID, u *cretov1.Usage) ([]byte, []nhi.Addendum, error) {
+// that is this node's or that the tenant has declared, so a retry is the same event at any node and time.
+func (s *Service) Event(t *registry.Token, tenant nhi.ID, u *cretov1.Usage, splitter *dimension.Splitter) ([]byte, []nhi.Addendum, error) {
 	e := &nhi.Event{V: 1, LedgerID: s.LedgerID, Tenant: tenant, Agent: t.Agent, Link: t.Link, ClientTime: u.GetTimeNs(), Gateway: &nhi.Gateway{Token: t.ID}}
 	if e.ClientTime == 0 {
 		e.ClientTime = s.Now()
@@ -103,28 +110,46 @@ func (s *Service) Event(t *registry.Token, tenant nhi.ID, u *cretov1.Usage) ([]b
 	// An event in somebody else's form says what has happened: to refuse it for a quota would lose it and prevent nothing. In the API's own form
 	// usage is asked for.
 	happened := len(u.GetIntent()) > 0
-	var kept []nhi.Addendum
+	var encode encoder
+	var externalID []byte
 	var err error
+	quantities, dims := quantitiesOf(u), dimsOf(u)
 	if u.GetExternal() == nil {
-		err = accountUsage(e, t, u, happened)
+		encode, err = accountUsage(e, t, u, quantities, happened)
 	} else {
-		kept, err = externalUsage(e, t, u, happened)
+		encode, externalID, err = externalUsage(e, t, u, happened)
 	}
 	if err != nil {
 		return nil, nil, err
 	}
-	if data := u.GetAddendum(); len(data) > 0 {
-		a := nhi.Addendum{Data: data}
-		if _, err := rand.Read(a.Salt[:]); err != nil {
-			return nil, nil, fmt.Errorf("draw salt: %w", err)
-		}
-		kept, e.Addenda = append(kept, a), append(e.Addenda, nhi.AddendumDigest(a))
+	if e.Body, err = encode(dims); err != nil {
+		return nil, nil, cmp.Or(checkQuantities(u), err)
 	}
 	e.ID = edge.TokenEventID(tenant, t.Agent, u.GetId())
 	if n := len(u.GetIntent()); n != 0 && n != len(nhi.Digest{}) {
 		return nil, nil, fmt.Errorf("intent has %d bytes, want 32", n)
 	}
 	e.Gateway.Intent = usageIntent(u, e.Body, e.Account)
+	logged, undeclared, err := splitter.Split(quantities, dims)
+	if err != nil {
+		return nil, nil, readError{err}
+	}
+	if undeclared != nil {
+		if e.Body, err = encode(logged); err != nil {
+			return nil, nil, err
+		}
+	}
+	var kept []nhi.Addendum
+	for _, data := range [...][]byte{externalID, u.GetAddendum(), undeclared} {
+		if len(data) == 0 {
+			continue
+		}
+		a := nhi.Addendum{Data: data}
+		if _, err := rand.Read(a.Salt[:]); err != nil {
+			return nil, nil, fmt.Errorf("draw salt: %w", err)
+		}
+		kept, e.Addenda = append(kept, a), append(e.Addenda, nhi.AddendumDigest(a))
+	}
 	if _, err := rand.Read(e.Nonce[:]); err != nil {
 		return nil, nil, fmt.Errorf("draw nonce: %w", err)
 	}
@@ -132,33 +157,46 @@ func (s *Service) Event(t *registry.Token, tenant nhi.ID, u *cretov1.Usage) ([]b
 	return payload, kept, err
 }
 
-// accountUsage makes the event one of usage that an account is charged for.
-func accountUsage(e *nhi.Event, t *registry.Token, u *cretov1.Usage, happened bool) error {
-	e.Kind, e.Account = kind.Usage, t.Account
-	body := kind.UsageBody{Quantities: make([]verify.Quantity, 0, len(u.GetQuantities())), Happened: happened}
+// readError means that the declarations could not be read, which is not the event's fault.
+type readError struct{ error }
+
+// encoder returns the body of an event with some dimensions.
+type encoder func(dims []kind.Dim) ([]byte, error)
+
+func quantitiesOf(u *cretov1.Usage) []verify.Quantity {
+	quantities := make([]verify.Quantity, 0, len(u.GetQuantities()))
 	for _, q := range u.GetQuantities() {
-		body.Quantities = append(body.Quantities, verify.Quantity{Meter: q.GetMeter(), N: q.GetN()})
+		quantities = append(quantities, verify.Quantity{Meter: q.GetMeter(), N: q.GetN()})
 	}
-	for name, value := range u.GetDims() { // Encode sorts
-		body.Dims = append(body.Dims, kind.Dim{Name: name, Value: value})
+	return quantities
+}
+
+func dimsOf(u *cretov1.Usage) []kind.Dim {
+	dims := make([]kind.Dim, 0, len(u.GetDims()))
+	for name, value := range u.GetDims() { // encoding sorts
+		dims = append(dims, kind.Dim{Name: name, Value: value})
 	}
-	var err error
-	if e.Body, err = body.Encode(); err != nil {
-		return cmp.Or(checkQuantities(u), err)
-	}
+	return dims
+}
+
+// accountUsage makes the event one of usage that an account is charged for.
+func accountUsage(e *nhi.Event, t *registry.Token, u *cretov1.Usage, quantities []verify.Quantity, happened bool) (encoder, error) {
+	e.Kind, e.Account = kind.Usage, t.Account
 	switch n := len(u.GetAccount()); {
 	case n == len(nhi.ID{}):
 		// Apply checks whether the account is below the token's.
 		if e.Account = nhi.ID(u.GetAccount()); !t.Account.IsZero() && e.Account != t.Account && !t.HasSubaccounts() {
-			return fmt.Errorf("the token can charge only account %s", t.Account)
+			return nil, fmt.Errorf("the token can charge only account %s", t.Account)
 		}
 	case n != 0:
-		return fmt.Errorf("account must be an ID, not a name: got %d bytes, want 16", n)
+		return nil, fmt.Errorf("account must be an ID, not a name: got %d bytes, want 16", n)
 	}
 	if e.Account.IsZero() { // the ledger would refuse it for good
-		return errors.New("an account is required, in the usage event or in the token")
+		return nil, errors.New("an account is required, in the usage event or in the token")
 	}
-	return nil
+	return func(dims []kind.Dim) ([]byte, error) {
+		return kind.UsageBody{Quantities: quantities, Dims: dims, Happened: happened}.Encode()
+	}, nil
 }
 
 // checkQuantities names the quantity that cannot be encoded, which the encoder's error does not.
@@ -178,39 +216,36 @@ func checkQuantities(u *cretov1.Usage) error {
 	return nil
 }
 
-// externalUsage makes the event one of usage by somebody whom another system has named. The name itself is kept beside the log.
-func externalUsage(e *nhi.Event, t *registry.Token, u *cretov1.Usage, happened bool) ([]nhi.Addendum, error) {
+// externalUsage makes the event one of usage by somebody whom another system has named. It also
+// returns the addendum with that name.
+func externalUsage(e *nhi.Event, t *registry.Token, u *cretov1.Usage, happened bool) (encoder, []byte, error) {
 	switch {
 	case len(u.GetAccount()) > 0:
-		return nil, errors.New("specify either an account or an external ID, not both")
+		return nil, nil, errors.New("specify either an account or an external ID, not both")
 	case !t.Covers(kind.ExternalUsage) || !t.Account.IsZero() && t.Account != e.Tenant:
-		return nil, errors.New("the token does not allow usage.external on the tenant's root account, or subaccount.charge for a workload's own customers")
+		return nil, nil, errors.New("the token does not allow usage.external on the tenant's root account, or subaccount.charge for a workload's own customers")
 	}
 	e.Kind, e.Account = kind.ExternalUsage, e.Tenant
 	sort, text := kind.ExternalCustomer, u.GetExternalCustomer()
 	if text == "" {
 		sort, text = kind.ExternalSubscription, u.GetExternalSubscription()
 	}
-	body := kind.ExternalUsageBody{External: kind.External(e.Tenant, sort, text), Quantities: make(map[string]uint64), Dims: u.GetDims(), Happened: happened}
+	body := kind.ExternalUsageBody{External: kind.External(e.Tenant, sort, text), Quantities: make(map[string]uint64), Happened: happened}
 	for _, q := range u.GetQuantities() {
 		if _, twice := body.Quantities[q.GetMeter()]; twice {
-			return nil, fmt.Errorf("duplicate meter %s", q.GetMeter())
+			return nil, nil, fmt.Errorf("duplicate meter %s", q.GetMeter())
 		}
 		body.Quantities[q.GetMeter()] = q.GetN()
 	}
-	var err error
-	if e.Body, err = body.Encode(); err != nil {
-		return nil, cmp.Or(checkQuantities(u), err)
+	encode := func(dims []kind.Dim) ([]byte, error) {
+		body.Dims = make(map[string]string, len(dims))
+		for _, d := range dims {
+			body.Dims[d.Name] = d.Value
+		}
+		return body.Encode()
 	}
-	kept := nhi.Addendum{}
-	if kept.Data, err = json.Marshal(map[string][]string{"external_ids": {text}}); err != nil { // as the command line writes and reads it
-		return nil, err
-	}
-	if _, err := rand.Read(kept.Salt[:]); err != nil {
-		return nil, fmt.Errorf("draw salt: %w", err)
-	}
-	e.Addenda = []nhi.Digest{nhi.AddendumDigest(kept)}
-	return []nhi.Addendum{kept}, nil
+	name, err := json.Marshal(map[string][]string{"external_ids": {text}}) // as the command line writes and reads it
+	return encode, name, err
 }
 
 // usageIntent is the digest of a caller's message, however it was encoded, and of the account that it charges: tokens for two accounts may

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/creto-systems/creto/meter/dimension"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -17,7 +18,7 @@ func TestUsageOfAnotherAccountIsNoRepetition(t *testing.T) {
 	sent := func(charges nhi.ID, u *cretov1.Usage) *nhi.Event {
 		t.Helper()
 		u.Id, u.Quantities, u.TimeNs = "1", []*cretov1.Quantity{{Meter: "tokens", N: 5}}, 7
-		payload, _, err := g.Event(&registry.Token{ID: nhi.Digest{charges[0], 9}, Agent: nhi.ID{9}, Account: charges}, nhi.ID{8}, u)
+		payload, _, err := g.Event(&registry.Token{ID: nhi.Digest{charges[0], 9}, Agent: nhi.ID{9}, Account: charges}, nhi.ID{8}, u, new(dimension.Splitter))
 		if err != nil {
 			t.Fatal(err)
 		}

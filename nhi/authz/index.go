@@ -4,6 +4,7 @@ import (
 	"iter"
 	"math/bits"
 	"slices"
+	"sync"
 
 	"github.com/cedar-policy/cedar-go"
 	"github.com/cedar-policy/cedar-go/types"
@@ -16,6 +17,7 @@ import (
 type policySet struct {
 	policies                       []policy
 	principals, actions, resources index
+	dimensions                     func() DimensionReads
 }
 
 type policy struct {
@@ -34,6 +36,7 @@ func (p *policy) All() iter.Seq2[cedar.PolicyID, *cedar.Policy] {
 
 func newPolicySet(list []*cedar.Policy, id func(*cedar.Policy) string) *policySet {
 	s := &policySet{policies: make([]policy, len(list))}
+	s.dimensions = sync.OnceValue(s.readDimensions)
 	for n, compiled := range list {
 		tree, p := astOf(compiled), &s.policies[n]
 		*p = policy{

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/ledger/verify"
+	"github.com/creto-systems/creto/meter/dimension"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -48,6 +49,7 @@ type Agent struct {
 	c        AgentConfig
 	instance [8]byte
 	seq      atomic.Uint64
+	declared dimension.Cache
 }
 
 // Connect returns the agent of a configuration, asking the cluster for what it leaves out.
@@ -343,11 +345,12 @@ func (a *Agent) Usage(ctx context.Context, quantities ...Quantity) (*Result, err
 	return a.UsageWith(ctx, kind.UsageBody{Quantities: quantities})
 }
 
-// UsageWith is Usage with dimensions, or with the lease that pays.
+// UsageWith is Usage with dimensions, or with the lease that pays. Only the dimensions that a meter,
+// price or policy declares are logged. The others go in an addendum, which can be erased.
 func (a *Agent) UsageWith(ctx context.Context, body kind.UsageBody, opts ...EventOption) (*Result, error) {
-	b, err := body.Encode()
+	b, opts, err := encodeUsage(a.newSplitter(ctx), body, opts)
 	if err != nil {
-		return nil, fmt.Errorf("make usage event: %w", err)
+		return nil, err
 	}
 	return a.Do(ctx, kind.Usage, b, opts...)
 }

@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
+	"github.com/creto-systems/creto/meter/dimension"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -13,6 +15,15 @@ import (
 // ErrBatchFull means that an event does not fit into a batch any more: send the batch and add the event to the next one.
 var ErrBatchFull = errors.New("batch is full")
 
+const (
+	// maxBatchTotal limits payloads and addenda together. It leaves room for verdicts in a command.
+	maxBatchTotal = 192 << 10
+	// sealingOverhead is the estimated size of an addendum's wrapped key, nonce and tag.
+	sealingOverhead = 160
+	// declaredTimeout limits how long AddUsage waits for the declared dimensions.
+	declaredTimeout = 30 * time.Second
+)
+
 // Batch collects events of one agent under one signature: at most nhi.MaxBatch events and nhi.MaxBatchBytes altogether. It
 // is not safe for concurrent use.
 type Batch struct {
@@ -20,9 +31,11 @@ type Batch struct {
 	payloads [][]byte
 	addenda  [][]nhi.Addendum
 	bytes    int
+	sealed   int  // bytes of the addenda
 	any      bool // some payload has addenda
 	wait     cretov1.Height
 	kind     string
+	splitter *dimension.Splitter
 }
 
 // NewBatch returns an empty batch.
@@ -40,14 +53,22 @@ func (b *Batch) Add(kind string, body []byte, opts ...EventOption) error {
 	if err != nil {
 		return err
 	}
-	payload, err := b.agent.number(d, nhi.MaxBatchBytes-b.bytes)
+	sealed := b.sealed
+	for _, a := range d.addenda {
+		sealed += len(a.Data) + sealingOverhead
+	}
+	room := nhi.MaxBatchBytes - b.bytes
+	if len(b.payloads) > 0 {
+		room = min(room, maxBatchTotal-b.bytes-sealed)
+	}
+	payload, err := b.agent.number(d, room)
 	if err != nil {
 		return err
 	}
 	if len(b.payloads) == 0 {
 		b.kind = kind
 	}
-	b.bytes += len(payload)
+	b.bytes, b.sealed = b.bytes+len(payload), sealed
 	b.payloads = append(b.payloads, payload)
 	b.addenda = append(b.addenda, d.addenda)
 	b.any = b.any || len(d.addenda) > 0
@@ -55,11 +76,19 @@ func (b *Batch) Add(kind string, body []byte, opts ...EventOption) error {
 	return nil
 }
 
-// AddUsage puts one usage event into the batch.
+// AddUsage puts one usage event into the batch, as [Agent.UsageWith] makes it. At most once for each
+// batch, it asks a node which dimensions are declared.
 func (b *Batch) AddUsage(body kind.UsageBody, opts ...EventOption) error {
-	raw, err := body.Encode()
+	if a := b.agent; b.splitter == nil {
+		b.splitter = &dimension.Splitter{Cache: &a.declared, Read: func() (dimension.Declared, error) {
+			ctx, cancel := context.WithTimeout(context.Background(), declaredTimeout)
+			defer cancel()
+			return a.readDeclared(ctx)
+		}}
+	}
+	raw, opts, err := encodeUsage(b.splitter, body, opts)
 	if err != nil {
-		return fmt.Errorf("make usage event: %w", err)
+		return err
 	}
 	return b.Add(kind.Usage, raw, opts...)
 }

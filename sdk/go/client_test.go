@@ -379,7 +379,7 @@ func TestEnforcerKnowsWhenTheLedgerIsAway(t *testing.T) {
 	} {
 		ca := newCA(t)
 		n := newFakeNode(t, ca, func(int, *cretov1.SubmitRequest) (*cretov1.SubmitResponse, error) { return nil, tt.err })
-		l := enforced{newAgent(t, dial(t, ca, Options{Addrs: []string{n.addr}, Attempts: 1}))}
+		l := newEnforced(newAgent(t, dial(t, ca, Options{Addrs: []string{n.addr}, Attempts: 1})), enforce.Config{})
 		body, err := kind.UsageBody{Quantities: []Quantity{used}}.Encode()
 		if err != nil {
 			t.Fatal(err)

@@ -23,13 +23,21 @@ import (
 // Enforcer returns an enforcer that decides and spends as this agent, in this program. Run it, and keep one for each agent. Of the
 // configuration, Ledger, Authorities, Recalls and Owner are filled in.
 func (a *Agent) Enforcer(c enforce.Config) (*enforce.Enforcer, error) {
-	c.Ledger, c.Authorities, c.Recalls = enforced{a}, enforced{a}, enforced{a}
+	f := newEnforced(a, c)
+	c.Ledger, c.Authorities, c.Recalls = f, f, f
 	c.Owner = fmt.Sprintf("%s/%s/%s/%s", a.c.LedgerID, a.c.Tenant, a.c.ID, a.c.Link)
 	return enforce.New(c)
 }
 
 // enforced is the ledger as an agent's enforcer has it.
-type enforced struct{ a *Agent }
+type enforced struct {
+	a            *Agent
+	declarations *declarations
+}
+
+func newEnforced(a *Agent, c enforce.Config) enforced {
+	return enforced{a, newDeclarations(a, c.Journal, c.Logger)}
+}
 
 var (
 	_ enforce.Ledger      = enforced{}
@@ -39,8 +47,9 @@ var (
 
 func (f enforced) Sign(events []enforce.Event) ([]byte, error) {
 	b := f.a.NewBatch()
+	b.splitter = f.declarations.splitter()
 	for _, ev := range events {
-		if err := b.Add(ev.Kind, ev.Body, WithAccount(ev.Account)); err != nil {
+		if err := addEnforced(b, ev); err != nil {
 			return nil, err
 		}
 	}
@@ -49,6 +58,17 @@ func (f enforced) Sign(events []enforce.Event) ([]byte, error) {
 		return nil, err
 	}
 	return proto.Marshal(f.a.request([]*Signed{s}))
+}
+
+func addEnforced(b *Batch, ev enforce.Event) error {
+	if ev.Kind != meterkind.Usage {
+		return b.Add(ev.Kind, ev.Body, WithAccount(ev.Account))
+	}
+	body, err := meterkind.DecodeUsageBody(ev.Body)
+	if err != nil {
+		return err
+	}
+	return b.AddUsage(*body, WithAccount(ev.Account))
 }
 
 func (f enforced) Send(ctx context.Context, request []byte) ([]enforce.Result, error) {
@@ -106,6 +126,9 @@ func (f enforced) ask(ctx context.Context, known *authz.Epochs, wait time.Durati
 
 func (f enforced) Authority(ctx context.Context, known *authz.Epochs, wait time.Duration) (*enforce.Authority, error) {
 	r, err := f.ask(ctx, known, wait)
+	if err == nil {
+		f.declarations.keepCurrent(ctx)
+	}
 	if err != nil || r.GetUnchanged() {
 		return nil, err
 	}

@@ -7,6 +7,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/creto-systems/creto/meter/enforce"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi/spiffe"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -38,7 +39,7 @@ func TestRecallsAreSoughtAtTheNextNode(t *testing.T) {
 	for _, refusal := range []error{pushback(t), unavailable(), nil} {
 		addrs = append(addrs, startNode(t, ca, spiffe.RoleNode, recaller{refusal: refusal}.register))
 	}
-	f := enforced{newAgent(t, dial(t, ca, Options{Addrs: addrs}))}
+	f := newEnforced(newAgent(t, dial(t, ca, Options{Addrs: addrs})), enforce.Config{})
 	ctx, heard := context.WithCancel(t.Context())
 	defer heard()
 	var err error
@@ -57,7 +58,7 @@ func TestRecallsKeepNoCallWaiting(t *testing.T) {
 	a := newAgent(t, dial(t, ca, Options{Addrs: []string{addr}, Attempts: 1, AttemptTimeout: recallSilence - time.Second}))
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	err := enforced{a}.WatchRecalls(ctx, 0, func([]kind.Recall) {
+	err := enforced{a: a}.WatchRecalls(ctx, 0, func([]kind.Recall) {
 		if _, err := a.Usage(ctx, used); err != nil {
 			t.Errorf("usage beside a stream of recalls: %v", err)
 		}

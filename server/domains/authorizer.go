@@ -107,8 +107,8 @@ func (a *authorizer) AuthorizeWith(v ledger.View, ev *nhi.Event, by ledger.Autho
 
 // remember answers from memory where the event is judged by what it says itself: a batch mostly repeats one question.
 func (a *authorizer) remember(v ledger.View, ev *nhi.Event, by ledger.Authority, p ledger.Plaintext) (ledger.Verdict, error) {
-	// These rarely repeat.
-	if oversight.Judges(ev.Kind) || ev.Kind == meterkind.CallReserve || ev.Kind == messagekind.Send || policyAction(ev) == approval.Publish {
+	// These rarely repeat, or depend on their addenda.
+	if hasOmittedDims(ev) || oversight.Judges(ev.Kind) || ev.Kind == meterkind.CallReserve || ev.Kind == messagekind.Send || policyAction(ev) == approval.Publish {
 		return a.authorize(v, ev, by, p)
 	}
 	key := memoKey{v.Tenant().Slot, v.Epochs(), by.Signer.Identity.ID, ev.Link, ev.Account, ev.Kind, sha256.Sum256(ev.Body)}
@@ -150,7 +150,7 @@ func (a *authorizer) authorize(v ledger.View, ev *nhi.Event, by ledger.Authority
 	if oversight.Judges(ev.Kind) {
 		d, findings, err = a.evaluateAction(v, ev, by.Chain, oversight.Evaluator{Engine: engine, Guards: guards, Plaintext: p})
 	} else {
-		d, err = a.evaluateEvent(v, ev, by, engine, guards)
+		d, err = a.evaluateEvent(v, ev, by, engine, guards, p)
 	}
 	if err != nil {
 		return ledger.Verdict{}, err
@@ -223,10 +223,13 @@ func clipNames(names *[]string) {
 }
 
 // evaluateEvent asks policy about the event itself.
-func (a *authorizer) evaluateEvent(v ledger.View, ev *nhi.Event, by ledger.Authority, engine *authz.Engine, guards []*authz.Guard) (authz.Decision, error) {
+func (a *authorizer) evaluateEvent(v ledger.View, ev *nhi.Event, by ledger.Authority, engine *authz.Engine, guards []*authz.Guard, p ledger.Plaintext) (authz.Decision, error) {
 	usage := spareUsage.Get().(*usageValues)
 	defer usage.recycle()
 	req, err := a.request(v, ev, by, usage)
+	if err == nil && usage.marker != "" && p != nil {
+		err = usage.addOmitted(ev, engine.DimensionReads(guards), p)
+	}
 	if err != nil {
 		return authz.Decision{}, err
 	}

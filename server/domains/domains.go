@@ -45,22 +45,23 @@ import (
 // Domains are the rooms whose handlers the ledger calls, wired to one another: what one uses of another is a function of the
 // same view, so one event changes both in one step.
 type Domains struct {
-	Meter     *meter.Meter
-	Catalog   catalog.Catalog
-	Sources   *catalog.Cache // which meters events over HTTP feed
-	Scans     *scan.Queue    // of long queries, on all listeners
-	Reads     *scan.Queue    // of reads of large addenda, by caller
-	Books     *cost.Books    // parsed price books
-	Rollups   *cost.Rollups  // for cost queries; nil without a data directory
-	Customers *customer.Customers
-	Billing   billing.Billing
-	Stripe    *stripe.Stripe
-	Calls     calls.Calls
-	Oversight *oversight.Oversight
-	Escapes   *escape.Finder
-	Sandbox   *sandbox.Sandbox
-	Outbox    *outbox.Outbox
-	Messaging *messaging.Messaging
+	Meter      *meter.Meter
+	Catalog    catalog.Catalog
+	Sources    *catalog.Cache // which meters events over HTTP feed
+	Dimensions *Dimensions    // which dimensions of usage are declared
+	Scans      *scan.Queue    // of long queries, on all listeners
+	Reads      *scan.Queue    // of reads of large addenda, by caller
+	Books      *cost.Books    // parsed price books
+	Rollups    *cost.Rollups  // for cost queries; nil without a data directory
+	Customers  *customer.Customers
+	Billing    billing.Billing
+	Stripe     *stripe.Stripe
+	Calls      calls.Calls
+	Oversight  *oversight.Oversight
+	Escapes    *escape.Finder
+	Sandbox    *sandbox.Sandbox
+	Outbox     *outbox.Outbox
+	Messaging  *messaging.Messaging
 }
 
 // New makes the rooms and wires them.
@@ -73,21 +74,22 @@ func New() *Domains {
 		FindEscape: escapes.Find,
 	})
 	return &Domains{
-		Meter:     m,
-		Catalog:   catalog.New(),
-		Sources:   new(catalog.Cache),
-		Scans:     scan.NewQueue(runtime.GOMAXPROCS(0) / 4),
-		Reads:     scan.NewQueue(4),
-		Books:     new(cost.Books),
-		Customers: customer.New(m),
-		Billing:   billing.New(m),
-		Stripe:    stripe.New(m),
-		Calls:     calls.New(m).WithTeams(ownLoginTeams{}),
-		Oversight: o,
-		Escapes:   escapes,
-		Messaging: messaging.New(messaging.Config{Meter: m, Stopped: killSwitched}),
-		Outbox:    notify.NewOutbox(o),
-		Sandbox:   sandbox.New(charger{m}).WithSessions(sandbox.SessionConfig{Spend: charger{m}.spend, Stopped: killSwitched, Shortfall: describeShortfall}),
+		Meter:      m,
+		Catalog:    catalog.New(),
+		Sources:    new(catalog.Cache),
+		Dimensions: newDimensions(),
+		Scans:      scan.NewQueue(runtime.GOMAXPROCS(0) / 4),
+		Reads:      scan.NewQueue(4),
+		Books:      new(cost.Books),
+		Customers:  customer.New(m),
+		Billing:    billing.New(m),
+		Stripe:     stripe.New(m),
+		Calls:      calls.New(m).WithTeams(ownLoginTeams{}),
+		Oversight:  o,
+		Escapes:    escapes,
+		Messaging:  messaging.New(messaging.Config{Meter: m, Stopped: killSwitched}),
+		Outbox:     notify.NewOutbox(o),
+		Sandbox:    sandbox.New(charger{m}).WithSessions(sandbox.SessionConfig{Spend: charger{m}.spend, Stopped: killSwitched, Shortfall: describeShortfall}),
 	}
 }
 

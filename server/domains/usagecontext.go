@@ -1,8 +1,14 @@
 package domains
 
 import (
+	"bytes"
+	"fmt"
+	"maps"
+	"slices"
 	"sync"
 
+	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/meter/ingest"
 	meterkind "github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz"
@@ -11,13 +17,14 @@ import (
 // usageValues holds the maps of one policy context. Making them costs more than the decision.
 type usageValues struct {
 	context, quantities, dims map[string]authz.Value
+	marker                    string // the value of meterkind.DimOmitted, which policies do not see
 }
 
 var spareUsage = sync.Pool{New: func() any { return newUsageValues() }}
 
 func newUsageValues() *usageValues {
 	u := &usageValues{quantities: make(map[string]authz.Value), dims: make(map[string]authz.Value)}
-	u.context = map[string]authz.Value{"quantities": authz.Record(u.quantities), "dims": authz.Record(u.dims)}
+	u.context = map[string]authz.Value{"quantities": authz.Record(u.quantities), authz.KeyDims: authz.Record(u.dims)}
 	return u
 }
 
@@ -25,6 +32,7 @@ func newUsageValues() *usageValues {
 func (u *usageValues) recycle() {
 	clear(u.quantities)
 	clear(u.dims)
+	u.marker = ""
 	spareUsage.Put(u)
 }
 
@@ -61,9 +69,45 @@ func (u *usageValues) add(meter string, n uint64) {
 }
 
 func (u *usageValues) addDim(name, value string) {
+	if name == meterkind.DimOmitted {
+		u.marker = value
+		return
+	}
 	key, _ := authz.ContextKey(name) // the request's validation rejects an unusable key
 	if _, taken := u.dims[key]; taken {
 		key = "" // two names with one encoding must not hide each other from a policy
 	}
 	u.dims[key] = authz.String(value)
+}
+
+// hasOmittedDims reports whether an event may be usage with dimensions in an addendum.
+func hasOmittedDims(ev *nhi.Event) bool {
+	return len(ev.Addenda) > 0 && bytes.Contains(ev.Body, []byte(meterkind.DimOmitted))
+}
+
+// addOmitted adds the dimensions that policies read and that only an addendum has. The verdict is
+// then the same for an event that was signed before the policy was published.
+func (u *usageValues) addOmitted(ev *nhi.Event, reads authz.DimensionReads, p ledger.Plaintext) error {
+	marker := []meterkind.Dim{{Name: meterkind.DimOmitted, Value: u.marker}}
+	isMissing := func(name string) bool {
+		key, _ := authz.ContextKey(name)
+		_, logged := u.dims[key]
+		return !logged && meterkind.Omitted(marker, name)
+	}
+	if !reads.Whole && !slices.ContainsFunc(reads.Names, isMissing) {
+		return nil
+	}
+	for _, digest := range ev.Addenda {
+		addendum, err := p.Addendum(digest)
+		if err != nil {
+			return fmt.Errorf("read undeclared dimensions: %w", err)
+		}
+		dims := ingest.FromAddendum(addendum, reads.Names, reads.Whole)
+		for _, name := range slices.Sorted(maps.Keys(dims)) {
+			if isMissing(name) {
+				u.addDim(name, dims[name])
+			}
+		}
+	}
+	return nil
 }

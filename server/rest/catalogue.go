@@ -3,31 +3,24 @@ package rest
 import (
 	"context"
 
-	"github.com/creto-systems/creto/meter/catalog"
 	"github.com/creto-systems/creto/meter/ingest"
 	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/registry"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
 // Catalogue resolves payers as Plain does, and maps events with the tenant's meter definitions.
 type Catalogue struct {
 	Plain
-	// Sources returns the meters by the types of events that feed them, as the catalogue is now.
-	Sources func(ctx context.Context, tenant nhi.ID) (map[string][]catalog.Definition, error)
-	// Dimensions, if set, is called after Sources. It returns the dimensions that the tenant's prices
-	// need, by meter, and whether the tenant records only declared dimensions.
-	Dimensions func(ctx context.Context, tenant nhi.ID) (priced map[string][]string, strict bool, err error)
+	// Config returns what the tenant has declared, as it is now, about the usage under a link.
+	Config func(ctx context.Context, tenant nhi.ID, link nhi.LinkID) (ingest.Config, error)
 }
 
 var _ Resolver = Catalogue{}
 
 // Codes implements Resolver.
-func (c Catalogue) Codes(ctx context.Context, tenant nhi.ID) (Codes, error) {
-	var cfg ingest.Config
-	var err error
-	if cfg.Sources, err = c.Sources(ctx, tenant); err == nil && c.Dimensions != nil {
-		cfg.Priced, cfg.Strict, err = c.Dimensions(ctx, tenant)
-	}
+func (c Catalogue) Codes(ctx context.Context, tenant nhi.ID, by *registry.Token) (Codes, error) {
+	cfg, err := c.Config(ctx, tenant, by.Link)
 	return mapperCodes{ingest.NewMapper(cfg)}, err
 }
 

@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/meter/ingest"
-	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
@@ -205,9 +204,6 @@ func (h *handler) answer(by *reader, meter string, q *meterQuestion) (*meterAnsw
 	}
 	ctx, cancel := context.WithTimeout(by.ctx, queryTime)
 	defer cancel()
-	if err := h.checkDeclared(by, req); err != nil {
-		return nil, nil, err
-	}
 	scopes, err := h.scopes(by, q)
 	if err != nil {
 		return nil, nil, err
@@ -231,38 +227,4 @@ func (h *handler) answer(by *reader, meter string, q *meterQuestion) (*meterAnsw
 		}
 	}
 	return out, req.GetGroupBy(), nil
-}
-
-// checkDeclared rejects a query on a dimension that a strict tenant does not record. Its result
-// would look as if no event had the property.
-func (h *handler) checkDeclared(by *reader, req *cretov1.QueryMeterRequest) error {
-	names := slices.Clone(req.GetGroupBy())
-	for _, f := range req.GetFilters() {
-		names = append(names, f.GetDimension())
-	}
-	if len(names) == 0 {
-		return nil
-	}
-	tenant, err := cretov1.NewIdentityServiceClient(h.Conn).GetTenant(by.ctx, &cretov1.GetTenantRequest{Tenant: by.tenant[:]})
-	if err != nil || !tenant.GetStrict() {
-		return err
-	}
-	resp, err := cretov1.NewCatalogServiceClient(h.Conn).GetMeter(by.ctx, &cretov1.GetMeterRequest{Tenant: by.tenant[:], Name: req.GetName()})
-	if err != nil && !isNotFound(err) {
-		return err
-	}
-	m := resp.GetMeter()
-	declared := slices.Clone(m.GetGroupBy())
-	for _, f := range m.GetFilters() {
-		declared = append(declared, f.GetDimension())
-	}
-	if m.GetAggregation() == kind.UniqueCount.String() {
-		declared = append(declared, m.GetProperty())
-	}
-	for _, name := range names {
-		if !slices.Contains(declared, name) {
-			return fmt.Errorf("meter %s does not declare dimension %.64q, and a strict tenant records only declared dimensions; add it with --group-by", req.GetName(), name)
-		}
-	}
-	return nil
 }

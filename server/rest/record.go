@@ -41,7 +41,7 @@ func (h *handler) begin(w http.ResponseWriter, r *http.Request) (c caller, body 
 	if body, end, err = h.read(w, r); err != nil {
 		return c, nil, nil, err
 	}
-	if c.codes, err = h.Resolver.Codes(r.Context(), c.tenant); err != nil {
+	if c.codes, err = h.Resolver.Codes(r.Context(), c.tenant, c.token); err != nil {
 		end()
 		return c, nil, nil, err
 	}

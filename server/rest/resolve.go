@@ -17,7 +17,7 @@ type Resolver interface {
 	// Payer says who is charged for what a customer, subject or subscription has used.
 	Payer(ctx context.Context, tenant nhi.ID, by *registry.Token, sort kind.Sort, external string) (Payer, error)
 	// Codes returns what the codes of events mean now. A request asks once, so that all of its events are read alike.
-	Codes(ctx context.Context, tenant nhi.ID) (Codes, error)
+	Codes(ctx context.Context, tenant nhi.ID, by *registry.Token) (Codes, error)
 }
 
 // Codes knows what events report.
@@ -64,8 +64,7 @@ var (
 // Plain resolves with what the ledger knows of itself. An account's id names that account. Under a token for usage.external the ledger finds out whom
 // anything else names, and keeps what an unknown name has used. A token with subaccounts
 // names one of its agent's customers. Any other token that charges one account only charges it under whatever
-// name. A code is the name of a meter, whose quantity is the property "value", a whole number, or 1 without it. Other properties are
-// recorded as dimensions.
+// name. A code is the name of a meter, whose quantity is the property "value", a whole number, or 1 without it.
 type Plain struct {
 	// NoAccount says that an id is known to be none of the tenant's accounts: an external id may look like one. Optional.
 	NoAccount func(tenant, id nhi.ID) bool
@@ -98,7 +97,7 @@ func (p Plain) Payer(_ context.Context, tenant nhi.ID, by *registry.Token, sort 
 }
 
 // Codes implements Resolver.
-func (p Plain) Codes(context.Context, nhi.ID) (Codes, error) { return p, nil }
+func (p Plain) Codes(context.Context, nhi.ID, *registry.Token) (Codes, error) { return p, nil }
 
 // Usage implements Codes.
 func (Plain) Usage(code string, properties map[string]any) (Used, error) {

@@ -42,6 +42,36 @@ var Breaks = []Break{
 		Old:       "exec " + createGone + "stderr 'charged to account '$GONE', not to the one'\n! stdout $GONE\n",
 		New:       "exit 2 " + createGone + "stderr 'creto account reopen '$GONE\n",
 	},
+	{
+		Changelog: "Only declared dimensions are logged",
+		Test:      "TestReleasedScripts",
+		Report:    "invoice.txt",
+		Old:       "capture ACCOUNT\n",
+		New:       "capture ACCOUNT\nexec creto meter define llm.tokens --unit token --group-by model\n",
+	},
+	{
+		Changelog: "Only declared dimensions are logged",
+		Test:      "TestReleasedScripts",
+		Report:    "forward_usage.txt",
+		Old:       "capture CUSTOMER\n",
+		New:       "capture CUSTOMER\nexec creto meter define events --unit event --group-by model\n",
+	},
+	{
+		Changelog: "Only declared dimensions are logged",
+		Test:      "TestReleasedScripts",
+		Report:    "price_mark.txt",
+		Old:       "exec creto usage add pings=1",
+		New:       "exec creto meter define pings --unit ping --group-by format\nexec creto usage add pings=1",
+	},
+	{
+		Changelog: "Only declared dimensions are logged",
+		Test:      "TestReleasedScripts",
+		Report:    "monthend.txt",
+		Old:       "\ngrep kim@globex",
+		New:       "\n! grep kim@globex",
+	},
+	{Changelog: "Go's `Request.Erasable` and `Agent.Action` are gone.", Test: "TestGoAPI", Report: "sdk/go: (*Agent).Action: removed"},
+	{Changelog: "Go's `Request.Erasable` and `Agent.Action` are gone.", Test: "TestGoAPI", Report: "sdk/go: Request.Erasable: removed"},
 }
 
 const createGone = "creto account create --parent bot --name customer:gone -q\n"

@@ -27,15 +27,15 @@ type ApprovalAction struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The policy's action, such as pay. Up to 64 printable ASCII characters without spaces or quotes.
 	Operation string `protobuf:"bytes,1,opt,name=operation,proto3" json:"operation,omitempty"`
-	// "account:" and an account ID, or any name. Up to 128 characters of the same kind.
+	// "account:" and an account ID, or any name. Up to 128 characters of the same kind. Empty means the
+	// token's account. It is logged permanently.
 	Resource string `protobuf:"bytes,2,opt,name=resource,proto3" json:"resource,omitempty"`
-	// A JSON object. Empty means {}. Unless erasable is set, it is limited to 16 KiB and has no null,
-	// fractions or integers above 2^53-1.
+	// A JSON object up to 1 MiB. Empty means {}. The log keeps only its salted digest, so it can be
+	// erased. The parameters of quota.raise, which the ledger performs itself, are logged.
 	Parameters string `protobuf:"bytes,3,opt,name=parameters,proto3" json:"parameters,omitempty"`
 	// Optional name of the agent's run. Up to 64 characters of the same kind.
 	Run string `protobuf:"bytes,4,opt,name=run,proto3" json:"run,omitempty"`
-	// Keep only a salted digest of the parameters in the log, so that they can be erased. They can
-	// then be any JSON object up to 1 MiB.
+	// Output only. False if the parameters are in the permanent log. It is ignored in a request.
 	Erasable      bool `protobuf:"varint,5,opt,name=erasable,proto3" json:"erasable,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

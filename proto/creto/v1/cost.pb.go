@@ -788,7 +788,8 @@ func (x *ModelUsage) GetTokens() string {
 // of a charge in proportion to their units.
 type GroupCost struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// In the order of group_by. A value is empty if the usage lacks the dimension.
+	// In the order of group_by. A value is empty if the usage lacks the dimension, and
+	// "(not declared)" if it had one that was not declared at the time.
 	Values []string `protobuf:"bytes,1,rep,name=values,proto3" json:"values,omitempty"`
 	Amount string   `protobuf:"bytes,2,opt,name=amount,proto3" json:"amount,omitempty"`
 	// True if the amount excludes usage that has no price.

@@ -29,7 +29,8 @@ type Usage struct {
 	// content counts once. Reusing it with different content is a conflict.
 	Id         string      `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	Quantities []*Quantity `protobuf:"bytes,2,rep,name=quantities,proto3" json:"quantities,omitempty"`
-	// Free-form dimensions, such as provider or model.
+	// Dimensions, such as provider or model. Those that a meter, price or policy declares are logged
+	// permanently. The others are stored in an erasable addendum.
 	Dims map[string]string `protobuf:"bytes,3,rep,name=dims,proto3" json:"dims,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// Account to charge. Optional if the token is bound to an account.
 	Account []byte `protobuf:"bytes,4,opt,name=account,proto3" json:"account,omitempty"`
@@ -227,6 +228,194 @@ func (x *RecordRequest) GetUsage() []*Usage {
 	return nil
 }
 
+type GetDimensionsRequest struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Tenant []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	// The delegation that the usage is signed under. Its guards can declare dimensions too.
+	LinkId []byte `protobuf:"bytes,2,opt,name=link_id,json=linkId,proto3" json:"link_id,omitempty"`
+	// Optional: the meters of one event.
+	Meters []string `protobuf:"bytes,3,rep,name=meters,proto3" json:"meters,omitempty"`
+	// Optional: the names of that event's dimensions.
+	Names         []string `protobuf:"bytes,4,rep,name=names,proto3" json:"names,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetDimensionsRequest) Reset() {
+	*x = GetDimensionsRequest{}
+	mi := &file_creto_v1_gateway_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetDimensionsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetDimensionsRequest) ProtoMessage() {}
+
+func (x *GetDimensionsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_gateway_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetDimensionsRequest.ProtoReflect.Descriptor instead.
+func (*GetDimensionsRequest) Descriptor() ([]byte, []int) {
+	return file_creto_v1_gateway_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *GetDimensionsRequest) GetTenant() []byte {
+	if x != nil {
+		return x.Tenant
+	}
+	return nil
+}
+
+func (x *GetDimensionsRequest) GetLinkId() []byte {
+	if x != nil {
+		return x.LinkId
+	}
+	return nil
+}
+
+func (x *GetDimensionsRequest) GetMeters() []string {
+	if x != nil {
+		return x.Meters
+	}
+	return nil
+}
+
+func (x *GetDimensionsRequest) GetNames() []string {
+	if x != nil {
+		return x.Names
+	}
+	return nil
+}
+
+type GetDimensionsResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Sorted by meter. Empty if the request has names.
+	Declared []*DeclaredDimensions `protobuf:"bytes,1,rep,name=declared,proto3" json:"declared,omitempty"`
+	// The request's names that are not declared for its meters.
+	Undeclared []string `protobuf:"bytes,2,rep,name=undeclared,proto3" json:"undeclared,omitempty"`
+	// If any name is undeclared: the value of the dimension creto.omitted, which replaces them.
+	Omitted       string `protobuf:"bytes,3,opt,name=omitted,proto3" json:"omitted,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetDimensionsResponse) Reset() {
+	*x = GetDimensionsResponse{}
+	mi := &file_creto_v1_gateway_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetDimensionsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetDimensionsResponse) ProtoMessage() {}
+
+func (x *GetDimensionsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_gateway_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetDimensionsResponse.ProtoReflect.Descriptor instead.
+func (*GetDimensionsResponse) Descriptor() ([]byte, []int) {
+	return file_creto_v1_gateway_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *GetDimensionsResponse) GetDeclared() []*DeclaredDimensions {
+	if x != nil {
+		return x.Declared
+	}
+	return nil
+}
+
+func (x *GetDimensionsResponse) GetUndeclared() []string {
+	if x != nil {
+		return x.Undeclared
+	}
+	return nil
+}
+
+func (x *GetDimensionsResponse) GetOmitted() string {
+	if x != nil {
+		return x.Omitted
+	}
+	return ""
+}
+
+// DeclaredDimensions lists the dimensions that are logged with a quantity.
+type DeclaredDimensions struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Empty for the dimensions of every event.
+	Meter         string   `protobuf:"bytes,1,opt,name=meter,proto3" json:"meter,omitempty"`
+	Names         []string `protobuf:"bytes,2,rep,name=names,proto3" json:"names,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DeclaredDimensions) Reset() {
+	*x = DeclaredDimensions{}
+	mi := &file_creto_v1_gateway_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DeclaredDimensions) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DeclaredDimensions) ProtoMessage() {}
+
+func (x *DeclaredDimensions) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_gateway_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DeclaredDimensions.ProtoReflect.Descriptor instead.
+func (*DeclaredDimensions) Descriptor() ([]byte, []int) {
+	return file_creto_v1_gateway_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *DeclaredDimensions) GetMeter() string {
+	if x != nil {
+		return x.Meter
+	}
+	return ""
+}
+
+func (x *DeclaredDimensions) GetNames() []string {
+	if x != nil {
+		return x.Names
+	}
+	return nil
+}
+
 type ListTokensRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Tenant        []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
@@ -238,7 +427,7 @@ type ListTokensRequest struct {
 
 func (x *ListTokensRequest) Reset() {
 	*x = ListTokensRequest{}
-	mi := &file_creto_v1_gateway_proto_msgTypes[2]
+	mi := &file_creto_v1_gateway_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -250,7 +439,7 @@ func (x *ListTokensRequest) String() string {
 func (*ListTokensRequest) ProtoMessage() {}
 
 func (x *ListTokensRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_gateway_proto_msgTypes[2]
+	mi := &file_creto_v1_gateway_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -263,7 +452,7 @@ func (x *ListTokensRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTokensRequest.ProtoReflect.Descriptor instead.
 func (*ListTokensRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_gateway_proto_rawDescGZIP(), []int{2}
+	return file_creto_v1_gateway_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *ListTokensRequest) GetTenant() []byte {
@@ -299,7 +488,7 @@ type ListTokensResponse struct {
 
 func (x *ListTokensResponse) Reset() {
 	*x = ListTokensResponse{}
-	mi := &file_creto_v1_gateway_proto_msgTypes[3]
+	mi := &file_creto_v1_gateway_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -311,7 +500,7 @@ func (x *ListTokensResponse) String() string {
 func (*ListTokensResponse) ProtoMessage() {}
 
 func (x *ListTokensResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_gateway_proto_msgTypes[3]
+	mi := &file_creto_v1_gateway_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -324,7 +513,7 @@ func (x *ListTokensResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTokensResponse.ProtoReflect.Descriptor instead.
 func (*ListTokensResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_gateway_proto_rawDescGZIP(), []int{3}
+	return file_creto_v1_gateway_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *ListTokensResponse) GetTokens() []*Token {
@@ -377,7 +566,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_creto_v1_gateway_proto_msgTypes[4]
+	mi := &file_creto_v1_gateway_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -389,7 +578,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_gateway_proto_msgTypes[4]
+	mi := &file_creto_v1_gateway_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -402,7 +591,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_creto_v1_gateway_proto_rawDescGZIP(), []int{4}
+	return file_creto_v1_gateway_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Token) GetId() []byte {
@@ -510,7 +699,21 @@ const file_creto_v1_gateway_proto_rawDesc = "" +
 	"\bexternal\"d\n" +
 	"\rRecordRequest\x12\x1f\n" +
 	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x122\n" +
-	"\x05usage\x18\x02 \x03(\v2\x0f.creto.v1.UsageB\v\xbaH\b\x92\x01\x05\b\x01\x10\xe8\aR\x05usage\"}\n" +
+	"\x05usage\x18\x02 \x03(\v2\x0f.creto.v1.UsageB\v\xbaH\b\x92\x01\x05\b\x01\x10\xe8\aR\x05usage\"\xa8\x01\n" +
+	"\x14GetDimensionsRequest\x12\x1f\n" +
+	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12 \n" +
+	"\alink_id\x18\x02 \x01(\fB\a\xbaH\x04z\x02\x18 R\x06linkId\x12&\n" +
+	"\x06meters\x18\x03 \x03(\tB\x0e\xbaH\v\x92\x01\b\x10 \"\x04r\x02(@R\x06meters\x12%\n" +
+	"\x05names\x18\x04 \x03(\tB\x0f\xbaH\f\x92\x01\t\x10\x10\"\x05r\x03(\x80\x01R\x05names\"\x8b\x01\n" +
+	"\x15GetDimensionsResponse\x128\n" +
+	"\bdeclared\x18\x01 \x03(\v2\x1c.creto.v1.DeclaredDimensionsR\bdeclared\x12\x1e\n" +
+	"\n" +
+	"undeclared\x18\x02 \x03(\tR\n" +
+	"undeclared\x12\x18\n" +
+	"\aomitted\x18\x03 \x01(\tR\aomitted\"@\n" +
+	"\x12DeclaredDimensions\x12\x14\n" +
+	"\x05meter\x18\x01 \x01(\tR\x05meter\x12\x14\n" +
+	"\x05names\x18\x02 \x03(\tR\x05names\"}\n" +
 	"\x11ListTokensRequest\x12\x1f\n" +
 	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12%\n" +
 	"\tpage_size\x18\x02 \x01(\rB\b\xbaH\x05*\x03\x18\xe8\aR\bpageSize\x12 \n" +
@@ -533,11 +736,12 @@ const file_creto_v1_gateway_proto_rawDesc = "" +
 	"\x06status\x18\t \x01(\tR\x06status\x12,\n" +
 	"\x12effective_until_ns\x18\n" +
 	" \x01(\x03R\x10effectiveUntilNs\x12\x16\n" +
-	"\x06reason\x18\v \x01(\tR\x06reason2\x96\x01\n" +
+	"\x06reason\x18\v \x01(\tR\x06reason2\xe8\x01\n" +
 	"\x0eGatewayService\x12;\n" +
 	"\x06Record\x12\x17.creto.v1.RecordRequest\x1a\x18.creto.v1.SubmitResponse\x12G\n" +
 	"\n" +
-	"ListTokens\x12\x1b.creto.v1.ListTokensRequest\x1a\x1c.creto.v1.ListTokensResponseB7Z5github.com/creto-systems/creto/proto/creto/v1;cretov1b\x06proto3"
+	"ListTokens\x12\x1b.creto.v1.ListTokensRequest\x1a\x1c.creto.v1.ListTokensResponse\x12P\n" +
+	"\rGetDimensions\x12\x1e.creto.v1.GetDimensionsRequest\x1a\x1f.creto.v1.GetDimensionsResponseB7Z5github.com/creto-systems/creto/proto/creto/v1;cretov1b\x06proto3"
 
 var (
 	file_creto_v1_gateway_proto_rawDescOnce sync.Once
@@ -551,33 +755,39 @@ func file_creto_v1_gateway_proto_rawDescGZIP() []byte {
 	return file_creto_v1_gateway_proto_rawDescData
 }
 
-var file_creto_v1_gateway_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
+var file_creto_v1_gateway_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
 var file_creto_v1_gateway_proto_goTypes = []any{
-	(*Usage)(nil),              // 0: creto.v1.Usage
-	(*RecordRequest)(nil),      // 1: creto.v1.RecordRequest
-	(*ListTokensRequest)(nil),  // 2: creto.v1.ListTokensRequest
-	(*ListTokensResponse)(nil), // 3: creto.v1.ListTokensResponse
-	(*Token)(nil),              // 4: creto.v1.Token
-	nil,                        // 5: creto.v1.Usage.DimsEntry
-	(*Quantity)(nil),           // 6: creto.v1.Quantity
-	(*ReadInfo)(nil),           // 7: creto.v1.ReadInfo
-	(*SubmitResponse)(nil),     // 8: creto.v1.SubmitResponse
+	(*Usage)(nil),                 // 0: creto.v1.Usage
+	(*RecordRequest)(nil),         // 1: creto.v1.RecordRequest
+	(*GetDimensionsRequest)(nil),  // 2: creto.v1.GetDimensionsRequest
+	(*GetDimensionsResponse)(nil), // 3: creto.v1.GetDimensionsResponse
+	(*DeclaredDimensions)(nil),    // 4: creto.v1.DeclaredDimensions
+	(*ListTokensRequest)(nil),     // 5: creto.v1.ListTokensRequest
+	(*ListTokensResponse)(nil),    // 6: creto.v1.ListTokensResponse
+	(*Token)(nil),                 // 7: creto.v1.Token
+	nil,                           // 8: creto.v1.Usage.DimsEntry
+	(*Quantity)(nil),              // 9: creto.v1.Quantity
+	(*ReadInfo)(nil),              // 10: creto.v1.ReadInfo
+	(*SubmitResponse)(nil),        // 11: creto.v1.SubmitResponse
 }
 var file_creto_v1_gateway_proto_depIdxs = []int32{
-	6, // 0: creto.v1.Usage.quantities:type_name -> creto.v1.Quantity
-	5, // 1: creto.v1.Usage.dims:type_name -> creto.v1.Usage.DimsEntry
-	0, // 2: creto.v1.RecordRequest.usage:type_name -> creto.v1.Usage
-	4, // 3: creto.v1.ListTokensResponse.tokens:type_name -> creto.v1.Token
-	7, // 4: creto.v1.ListTokensResponse.read:type_name -> creto.v1.ReadInfo
-	1, // 5: creto.v1.GatewayService.Record:input_type -> creto.v1.RecordRequest
-	2, // 6: creto.v1.GatewayService.ListTokens:input_type -> creto.v1.ListTokensRequest
-	8, // 7: creto.v1.GatewayService.Record:output_type -> creto.v1.SubmitResponse
-	3, // 8: creto.v1.GatewayService.ListTokens:output_type -> creto.v1.ListTokensResponse
-	7, // [7:9] is the sub-list for method output_type
-	5, // [5:7] is the sub-list for method input_type
-	5, // [5:5] is the sub-list for extension type_name
-	5, // [5:5] is the sub-list for extension extendee
-	0, // [0:5] is the sub-list for field type_name
+	9,  // 0: creto.v1.Usage.quantities:type_name -> creto.v1.Quantity
+	8,  // 1: creto.v1.Usage.dims:type_name -> creto.v1.Usage.DimsEntry
+	0,  // 2: creto.v1.RecordRequest.usage:type_name -> creto.v1.Usage
+	4,  // 3: creto.v1.GetDimensionsResponse.declared:type_name -> creto.v1.DeclaredDimensions
+	7,  // 4: creto.v1.ListTokensResponse.tokens:type_name -> creto.v1.Token
+	10, // 5: creto.v1.ListTokensResponse.read:type_name -> creto.v1.ReadInfo
+	1,  // 6: creto.v1.GatewayService.Record:input_type -> creto.v1.RecordRequest
+	5,  // 7: creto.v1.GatewayService.ListTokens:input_type -> creto.v1.ListTokensRequest
+	2,  // 8: creto.v1.GatewayService.GetDimensions:input_type -> creto.v1.GetDimensionsRequest
+	11, // 9: creto.v1.GatewayService.Record:output_type -> creto.v1.SubmitResponse
+	6,  // 10: creto.v1.GatewayService.ListTokens:output_type -> creto.v1.ListTokensResponse
+	3,  // 11: creto.v1.GatewayService.GetDimensions:output_type -> creto.v1.GetDimensionsResponse
+	9,  // [9:12] is the sub-list for method output_type
+	6,  // [6:9] is the sub-list for method input_type
+	6,  // [6:6] is the sub-list for extension type_name
+	6,  // [6:6] is the sub-list for extension extendee
+	0,  // [0:6] is the sub-list for field type_name
 }
 
 func init() { file_creto_v1_gateway_proto_init() }
@@ -597,7 +807,7 @@ func file_creto_v1_gateway_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_creto_v1_gateway_proto_rawDesc), len(file_creto_v1_gateway_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   6,
+			NumMessages:   9,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

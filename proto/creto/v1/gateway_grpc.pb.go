@@ -19,8 +19,9 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	GatewayService_Record_FullMethodName     = "/creto.v1.GatewayService/Record"
-	GatewayService_ListTokens_FullMethodName = "/creto.v1.GatewayService/ListTokens"
+	GatewayService_Record_FullMethodName        = "/creto.v1.GatewayService/Record"
+	GatewayService_ListTokens_FullMethodName    = "/creto.v1.GatewayService/ListTokens"
+	GatewayService_GetDimensions_FullMethodName = "/creto.v1.GatewayService/GetDimensions"
 )
 
 // GatewayServiceClient is the client API for GatewayService service.
@@ -34,6 +35,9 @@ type GatewayServiceClient interface {
 	Record(ctx context.Context, in *RecordRequest, opts ...grpc.CallOption) (*SubmitResponse, error)
 	// ListTokens returns metadata about a tenant's tokens. It never returns secrets.
 	ListTokens(ctx context.Context, in *ListTokensRequest, opts ...grpc.CallOption) (*ListTokensResponse, error)
+	// GetDimensions returns the declared dimensions. A client that signs usage itself puts only these
+	// in the event's body, and the others in an addendum.
+	GetDimensions(ctx context.Context, in *GetDimensionsRequest, opts ...grpc.CallOption) (*GetDimensionsResponse, error)
 }
 
 type gatewayServiceClient struct {
@@ -64,6 +68,16 @@ func (c *gatewayServiceClient) ListTokens(ctx context.Context, in *ListTokensReq
 	return out, nil
 }
 
+func (c *gatewayServiceClient) GetDimensions(ctx context.Context, in *GetDimensionsRequest, opts ...grpc.CallOption) (*GetDimensionsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(GetDimensionsResponse)
+	err := c.cc.Invoke(ctx, GatewayService_GetDimensions_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // GatewayServiceServer is the server API for GatewayService service.
 // All implementations must embed UnimplementedGatewayServiceServer
 // for forward compatibility.
@@ -75,6 +89,9 @@ type GatewayServiceServer interface {
 	Record(context.Context, *RecordRequest) (*SubmitResponse, error)
 	// ListTokens returns metadata about a tenant's tokens. It never returns secrets.
 	ListTokens(context.Context, *ListTokensRequest) (*ListTokensResponse, error)
+	// GetDimensions returns the declared dimensions. A client that signs usage itself puts only these
+	// in the event's body, and the others in an addendum.
+	GetDimensions(context.Context, *GetDimensionsRequest) (*GetDimensionsResponse, error)
 	mustEmbedUnimplementedGatewayServiceServer()
 }
 
@@ -90,6 +107,9 @@ func (UnimplementedGatewayServiceServer) Record(context.Context, *RecordRequest)
 }
 func (UnimplementedGatewayServiceServer) ListTokens(context.Context, *ListTokensRequest) (*ListTokensResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListTokens not implemented")
+}
+func (UnimplementedGatewayServiceServer) GetDimensions(context.Context, *GetDimensionsRequest) (*GetDimensionsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method GetDimensions not implemented")
 }
 func (UnimplementedGatewayServiceServer) mustEmbedUnimplementedGatewayServiceServer() {}
 func (UnimplementedGatewayServiceServer) testEmbeddedByValue()                        {}
@@ -148,6 +168,24 @@ func _GatewayService_ListTokens_Handler(srv interface{}, ctx context.Context, de
 	return interceptor(ctx, in, info, handler)
 }
 
+func _GatewayService_GetDimensions_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(GetDimensionsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(GatewayServiceServer).GetDimensions(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: GatewayService_GetDimensions_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(GatewayServiceServer).GetDimensions(ctx, req.(*GetDimensionsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // GatewayService_ServiceDesc is the grpc.ServiceDesc for GatewayService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -162,6 +200,10 @@ var GatewayService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ListTokens",
 			Handler:    _GatewayService_ListTokens_Handler,
+		},
+		{
+			MethodName: "GetDimensions",
+			Handler:    _GatewayService_GetDimensions_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

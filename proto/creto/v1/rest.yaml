@@ -8,6 +8,9 @@ http:
     - selector: creto.v1.GatewayService.Record
       post: /v1/tenants/{tenant}/usage
       body: "*"
+    - selector: creto.v1.GatewayService.GetDimensions
+      post: /v1/tenants/{tenant}/dimensions
+      body: "*"
     - selector: creto.v1.GatewayService.ListTokens
       get: /v1/tenants/{tenant}/tokens
 

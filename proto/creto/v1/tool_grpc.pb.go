@@ -32,7 +32,7 @@ type ToolServiceClient interface {
 	// FilterOperations returns the operations that the token's delegation or the policy forbids
 	// whatever their arguments. It logs nothing, and says nothing about the others.
 	FilterOperations(ctx context.Context, in *FilterOperationsRequest, opts ...grpc.CallOption) (*FilterOperationsResponse, error)
-	// PrepareApproval returns what an agent needs to sign an erasable request with its own key.
+	// PrepareApproval returns what an agent needs to sign a request with its own key.
 	PrepareApproval(ctx context.Context, in *PrepareApprovalRequest, opts ...grpc.CallOption) (*PrepareApprovalResponse, error)
 }
 
@@ -73,7 +73,7 @@ type ToolServiceServer interface {
 	// FilterOperations returns the operations that the token's delegation or the policy forbids
 	// whatever their arguments. It logs nothing, and says nothing about the others.
 	FilterOperations(context.Context, *FilterOperationsRequest) (*FilterOperationsResponse, error)
-	// PrepareApproval returns what an agent needs to sign an erasable request with its own key.
+	// PrepareApproval returns what an agent needs to sign a request with its own key.
 	PrepareApproval(context.Context, *PrepareApprovalRequest) (*PrepareApprovalResponse, error)
 	mustEmbedUnimplementedToolServiceServer()
 }

@@ -101,9 +101,9 @@ class Operations:
     ) -> Steps[Recorded]:
         """Record usage, or raise LimitExceededError if a quota or budget has too little left.
 
-        `quantities` maps meters to whole units, and `cost` draws on budgets. `dims` are permanent
-        labels, so keep personal data out of them. `customer` is your own ID of the customer whose
-        account is charged.
+        `quantities` maps meters to whole units, and `cost` draws on budgets. `dims` are labels:
+        declared ones are permanent, and the others can be erased. `customer` is your own ID of the
+        customer whose account is charged.
         """
         amounts = {
             values.meter_name(meter): values.quantity(f"the quantity of {meter}", n)

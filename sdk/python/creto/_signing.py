@@ -4,10 +4,13 @@ from __future__ import annotations
 
 import base64
 import hashlib
+import hmac
 import itertools
+import json
 import os
 import time
 from collections.abc import Mapping
+from dataclasses import dataclass
 from typing import Any
 
 import cbor2
@@ -29,6 +32,20 @@ _KEY_TYPES: dict[int, tuple[Any, Any]] = {
 
 Body = dict[int, Any]
 
+# The dimension that replaces the undeclared ones in a body.
+OMITTED = "creto.omitted"
+
+
+@dataclass(frozen=True)
+class Addendum:
+    """Erasable data, of which an event has only a salted digest."""
+
+    salt: bytes
+    data: bytes
+
+    def digest(self) -> bytes:
+        return hashlib.sha256(b"creto/addendum/v1\0" + self.salt + self.data).digest()
+
 
 def usage_body(quantities: Mapping[str, int], dims: Mapping[str, str]) -> Body:
     return {1: dict(quantities), 5: dict(dims)} if dims else {1: dict(quantities)}
@@ -43,11 +60,29 @@ def close_body(lease: int, spent: int) -> Body:
     return {1: lease, 2: spent}
 
 
-def same_request(a: bytes, b: bytes) -> bool:
-    """Whether a stored payload and a new one have the same kind, agent, account and body."""
-    first, second = cbor.decode(a), cbor.decode(b)
+def same_request(
+    stored: bytes,
+    payload: bytes,
+    dims: Mapping[str, str] | None = None,
+    addendum: Addendum | None = None,
+) -> bool:
+    """Whether a stored payload and a new one have the same kind, agent, account and body.
+
+    `dims` and `addendum` have all dimensions of the new one, because what is declared can change.
+    """
+    first, second = cbor.decode(stored), cbor.decode(payload)
     if first.get(14, {}).get(1, b"").startswith(b"creto/lost-usage/v1\0"):
         first[12].pop(6, None)  # `creto usage restore` has marked the usage as having happened
+    if dims and addendum and first[5] == "usage":
+        logged = first[12].pop(5, {})
+        second[12].pop(5, None)
+        if logged.pop(OMITTED, None) is None:
+            same = logged == {name: dims[name] for name in dims if name != OMITTED}
+        else:  # a restore drops addenda
+            digests = first.get(13, [addendum.digest()])
+            same = logged.items() <= dims.items() and digests == [addendum.digest()]
+        if not same:
+            return False
     return all(first[field] == second[field] for field in (5, 6, 9, 12))
 
 
@@ -68,6 +103,7 @@ class Key:
             self._suite = composite.SUITES[fields[5]]
             self._mldsa = mldsa.from_seed_bytes(fields[6][:32])
             self._eddsa = eddsa.from_private_bytes(fields[6][32:])
+            self._secret: bytes = fields[6]
             self.id = composite.key_id(
                 self._mldsa.public_key().public_bytes_raw()
                 + self._eddsa.public_key().public_bytes_raw(),
@@ -79,15 +115,26 @@ class Key:
         if not valid:  # raised here so that no chained exception can quote the file
             raise ConfigurationError(f"key file {path} is damaged or is not a Creto key file")
 
-    def envelope(self, payload: bytes) -> dict[str, Any]:
+    def dims_addendum(self, dims: Mapping[str, str], idempotency_key: str) -> Addendum:
+        """Return the addendum of dimensions. Its salt is secret, and a retry's is equal."""
+        pairs = dict(sorted(dims.items(), key=lambda pair: pair[0].encode()))
+        data = json.dumps({"dims": pairs}, ensure_ascii=False, separators=(",", ":")).encode()
+        message = b"creto/dims-salt/v1\0" + idempotency_key.encode()
+        return Addendum(hmac.digest(self._secret, message, "sha256")[:16], data)
+
+    def envelope(self, payload: bytes, addendum: Addendum | None = None) -> dict[str, Any]:
         """Sign an event and return the envelope in the HTTP API's JSON form."""
         message = self._suite.signed_message(events.pae(payload), composite.CTX_EVENT)
         signature = self._mldsa.sign(message, self._suite.label) + self._eddsa.sign(message)
-        return {
+        envelope: dict[str, Any] = {
             "payloads": [base64.b64encode(payload).decode()],
             "key_id": base64.b64encode(self.id).decode(),
             "signature": base64.b64encode(signature).decode(),
         }
+        if addendum:
+            salt, data = (base64.b64encode(b).decode() for b in (addendum.salt, addendum.data))
+            envelope["addenda"] = [{"items": [{"salt": salt, "data": data}]}]
+        return envelope
 
 
 class EventEncoder:
@@ -98,7 +145,9 @@ class EventEncoder:
         self._instance = os.urandom(8)
         self._sequence = itertools.count(1)
 
-    def encode(self, kind: str, body: Body, idempotency_key: str) -> bytes:
+    def encode(
+        self, kind: str, body: Body, idempotency_key: str, addendum: Addendum | None = None
+    ) -> bytes:
         tenant, agent = self._key.tenant, self._key.owner
         # Nodes derive a token's event IDs in the same way, so one key never counts twice.
         digest = hashlib.sha256(b"creto/gw/v1" + tenant + agent + idempotency_key.encode())
@@ -116,4 +165,6 @@ class EventEncoder:
             11: os.urandom(16),
             12: body,
         }
+        if addendum:
+            event[13] = [addendum.digest()]
         return cbor2.dumps(event, canonical=True)

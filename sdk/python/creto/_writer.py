@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import base64
+import time
 import uuid
+from collections.abc import Callable
 from dataclasses import dataclass
 from datetime import datetime
 
@@ -17,6 +19,7 @@ from ._values import from_ns, from_units, id_bytes
 from .errors import AuthenticationError, ConfigurationError, CretoError, DeniedError, NotFoundError
 
 _RESERVE_AGAIN = "reserve again with the same idempotency key, and settle that reservation"
+_TRUST_SECONDS = 1  # for which dimensions count as declared without another request
 
 
 @dataclass(frozen=True)
@@ -95,12 +98,36 @@ class KeyWriter:
         self._tenant = f"/v1/tenants/{config.tenant}"
         self._encoder: signing.EventEncoder | None = None
         self._settle_prefix = uuid.uuid4().hex
+        self._declared: tuple[float, set[tuple[frozenset[str], ...]]] = (0, set())
 
     def record(
         self, quantities: dict[str, int], dims: dict[str, str], key: str, customer: str
     ) -> Steps[JSON]:
         _refuse_customer(customer)
-        return self._submit("usage", signing.usage_body(quantities, dims), key)
+        return self._record(quantities, dims, key)
+
+    def _record(self, quantities: dict[str, int], dims: dict[str, str], key: str) -> Steps[JSON]:
+        logged = yield from self._logged_dims(quantities, dims)
+        body = signing.usage_body(quantities, logged)
+        return (yield from self._submit("usage", body, key, dims))
+
+    def _logged_dims(
+        self, quantities: dict[str, int], dims: dict[str, str]
+    ) -> Steps[dict[str, str]]:
+        """Return the declared dimensions, and a marker in place of the others."""
+        if time.monotonic() >= self._declared[0]:
+            self._declared = (time.monotonic() + _TRUST_SECONDS, set())
+        shape, declared = (frozenset(quantities), frozenset(dims)), self._declared[1]
+        if not dims or shape in declared:
+            return dims
+        link = base64.b64encode(bytes.fromhex(self._config.link)).decode()
+        request = {"link_id": link, "meters": list(quantities), "names": list(dims)}
+        answer = yield from self._nodes.call("POST", f"{self._tenant}/dimensions", body=request)
+        if not answer["undeclared"]:
+            declared.add(shape)
+            return dims
+        logged = {name: dims[name] for name in dims if name not in answer["undeclared"]}
+        return logged | {signing.OMITTED: answer["omitted"]}
 
     def reserve(self, unit: Unit, units: int, ttl: int, key: str, customer: str) -> Steps[Grant]:
         _refuse_customer(customer)
@@ -133,23 +160,31 @@ class KeyWriter:
             raise lost
         return True
 
-    def _submit(self, kind: str, body: signing.Body, key: str) -> Steps[JSON]:
+    def _submit(
+        self, kind: str, body: signing.Body, key: str, dims: dict[str, str] | None = None
+    ) -> Steps[JSON]:
         if self._encoder is None:
             tenant = yield from self._nodes.call("GET", self._tenant)
             ledger, link = base64.b64decode(tenant["ledger_id"]), bytes.fromhex(self._config.link)
             account = id_bytes("account", self._config.account)
             self._encoder = signing.EventEncoder(ledger, self._key, link, account)
-        payload = self._encoder.encode(kind, body, key)
-        request = {"envelopes": [self._key.envelope(payload)]}
+        addendum = self._key.dims_addendum(dims, key) if dims else None
+        attached = addendum if dims and body[5] != dims else None
+        payload = self._encoder.encode(kind, body, key, attached)
+        request = {"envelopes": [self._key.envelope(payload, attached)]}
         answer = yield from self._nodes.call("POST", f"{self._tenant}/events", body=request)
         result: JSON = answer["results"][0]
         if state(result) == "conflict":
-            result = (yield from self._original_result(payload, result["index"])) or result
+            first = yield from self._original_result(
+                result["index"],
+                lambda stored: signing.same_request(stored, payload, dims, addendum),
+            )
+            result = first or result
         if error := result_error(result):
             raise error
         return result
 
-    def _original_result(self, payload: bytes, index: str) -> Steps[JSON | None]:
+    def _original_result(self, index: str, is_same: Callable[[bytes], bool]) -> Steps[JSON | None]:
         """Return the result of the event that first used an ID, if it made the same request.
 
         The ledger compares signed bytes, and each call signs a new nonce and time.
@@ -166,5 +201,5 @@ class KeyWriter:
             "outcome": records.name_of(records.OUTCOMES, "outcome", leaf.outcome),
             "detail": event["detail"],
         }
-        repeats = signing.same_request(original, payload) or _counted_before_restore(first)
+        repeats = is_same(original) or _counted_before_restore(first)
         return first if repeats else None

@@ -1,6 +1,6 @@
 // Composite ML-DSA + EdDSA signatures, as specified in docs/formats.md.
 
-import { createHash, createPrivateKey, createPublicKey, sign, type KeyObject } from "node:crypto";
+import { createHash, createHmac, createPrivateKey, createPublicKey, sign, type KeyObject } from "node:crypto";
 
 import { ml_dsa65, ml_dsa87 } from "@noble/post-quantum/ml-dsa.js";
 
@@ -44,15 +44,22 @@ export class SigningKey {
   readonly #suite: Suite;
   readonly #mldsa: Uint8Array;
   readonly #eddsa: KeyObject;
+  readonly #seed: Buffer;
 
   constructor(suite: Suite, seed: Uint8Array, readonly tenant: Buffer, readonly owner: Buffer) {
     const mldsa = suite.mldsa.keygen(seed.subarray(0, 32));
     const pkcs8 = Buffer.concat([suite.pkcs8, seed.subarray(32)]);
     this.#suite = suite;
+    this.#seed = Buffer.from(seed);
     this.#mldsa = mldsa.secretKey;
     this.#eddsa = createPrivateKey({ key: pkcs8, format: "der", type: "pkcs8" });
     const eddsa = createPublicKey(this.#eddsa).export({ format: "der", type: "spki" }).subarray(-suite.eddsaSize);
     this.id = digest("sha256", `creto/key/v1\0${suite.name}\0`, mldsa.publicKey, eddsa);
+  }
+
+  /** Returns 32 bytes that only the key's holder can compute for a label. */
+  derive(label: string): Buffer {
+    return createHmac("sha256", this.#seed).update(label).digest();
   }
 
   /** Signs deterministically, as the Go SDK does. */

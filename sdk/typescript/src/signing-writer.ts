@@ -2,7 +2,7 @@ import { randomBytes, randomUUID } from "node:crypto";
 
 import type { Scope } from "./config.js";
 import { AuthenticationError, ConflictError, DeniedError, NotFoundError } from "./errors.js";
-import { type Body, closeBody, encodeEvent, reserveBody, sameRequest, signEvent, usageBody } from "./event.js";
+import { type Body, closeBody, type Dimensions, dimensionsOf, encodeEvent, OMITTED, reserveBody, sameRequest, signEvent, usageBody } from "./event.js";
 import { Fields } from "./fields.js";
 import { parseId } from "./ids.js";
 import type { SigningKey } from "./key.js";
@@ -11,16 +11,37 @@ import type { Call, Transport } from "./transport.js";
 import { NS_PER_MS, toDate } from "./values.js";
 import type { Lease, ReserveRequest, Unit, Usage, Writer } from "./writer.js";
 
+/** How long dimensions count as declared without another request. */
+const TRUST_MS = 1000;
+
 /** Writes events that the agent signs with its own key. */
 export class SigningWriter implements Writer {
   readonly #instance = randomBytes(8);
   #sequence = 0n;
   #ledgerId: Buffer | undefined;
+  #declared = { until: 0, shapes: new Set<string>() };
 
   constructor(private readonly api: Transport, private readonly key: SigningKey, private readonly scope: Scope) {}
 
   async record(call: Call, { key, quantities, dims }: Usage): Promise<EventResult> {
-    return accepted(await this.#submit(call, "usage", key, usageBody(quantities, dims)));
+    const logged = await this.#loggedDims(call, [...quantities.keys()], dims);
+    const dimensions = dims.size > 0 ? dimensionsOf(this.key, dims, key) : undefined;
+    return accepted(await this.#submit(call, "usage", key, usageBody(quantities, logged), dimensions, logged !== dims));
+  }
+
+  /** Returns `dims` if all are declared, and otherwise the declared ones with a marker in place of the others. */
+  async #loggedDims(call: Call, meters: string[], dims: Map<string, string>): Promise<Map<string, string>> {
+    if (performance.now() >= this.#declared.until) this.#declared = { until: performance.now() + TRUST_MS, shapes: new Set() };
+    const request = { link_id: Buffer.from(this.scope.linkId, "hex").toString("base64"), meters, names: [...dims.keys()] };
+    const [shape, { shapes }] = [JSON.stringify(request), this.#declared];
+    if (dims.size === 0 || shapes.has(shape)) return dims;
+    const answer = (await this.api.request(call, this.api.path("/dimensions"), request)).require("undeclared");
+    const undeclared = answer.texts("undeclared");
+    if (undeclared.length === 0) {
+      shapes.add(shape);
+      return dims;
+    }
+    return new Map([...dims].filter(([name]) => !undeclared.includes(name))).set(OMITTED, answer.text("omitted"));
   }
 
   async reserve(call: Call, { key, meter, amount, ttlSeconds }: ReserveRequest): Promise<Lease> {
@@ -68,7 +89,8 @@ export class SigningWriter implements Writer {
   }
 
   /** Signs once; the transport resends the same bytes. */
-  async #submit(call: Call, kind: string, idempotencyKey: string, body: Body): Promise<EventResult> {
+  async #submit(call: Call, kind: string, idempotencyKey: string, body: Body, dimensions?: Dimensions, omits = false): Promise<EventResult> {
+    const addendum = omits ? dimensions?.addendum : undefined;
     this.#ledgerId ??= (await this.api.request(call, this.api.path(""))).require("ledger_id").bytes("ledger_id");
     const payload = encodeEvent(this.key, {
       ledgerId: this.#ledgerId,
@@ -81,23 +103,24 @@ export class SigningWriter implements Writer {
       timeNs: BigInt(Date.now()) * NS_PER_MS,
       nonce: randomBytes(16),
       body,
+      addendum,
     });
-    const envelopes = [signEvent(this.key, payload)];
+    const envelopes = [signEvent(this.key, payload, addendum)];
     const result = readResult(await this.api.request(call, this.api.path("/events"), { envelopes }));
-    return result.state === "conflict" ? this.#resolveConflict(call, payload, result) : result;
+    return result.state === "conflict" ? this.#resolveConflict(call, payload, result, dimensions) : result;
   }
 
   /**
    * A later call with the same key signs a new nonce and time, which the ledger reports as a
    * conflict. It is a duplicate if the first event made the same request.
    */
-  async #resolveConflict(call: Call, payload: Buffer, conflict: EventResult): Promise<EventResult> {
+  async #resolveConflict(call: Call, payload: Buffer, conflict: EventResult, dimensions?: Dimensions): Promise<EventResult> {
     try {
       const first = (await this.api.request(call, this.api.path(`/events/${conflict.index}`))).object("event");
       const original = first.bytes("payload");
       // `creto usage restore` uses up the key of a job that it has counted.
       const counted = first.bytes("detail").includes("before a restore");
-      return counted || (original.length > 0 && sameRequest(original, payload)) ? readStoredResult(first) : conflict;
+      return counted || (original.length > 0 && sameRequest(original, payload, dimensions)) ? readStoredResult(first) : conflict;
     } catch (error) {
       if (error instanceof DeniedError) return conflict; // the first event is of another account
       throw error;

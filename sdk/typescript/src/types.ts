@@ -58,7 +58,7 @@ export interface RecordOptions extends WriteOptions, CustomerOptions {
   cost?: Money | undefined;
   /** ISO 4217 currency of cost. Default: USD. */
   currency?: string | undefined;
-  /** Dimensions, such as the model. They are permanent, so keep personal data out of them. */
+  /** Dimensions, such as the model. Declared ones are permanent, and the others can be erased. */
   dims?: Readonly<Record<string, string>> | undefined;
 }
 

@@ -9,6 +9,29 @@ import {
 import { assertHas, createAgent, creto, failure, lossyProxy, modes, nodes } from "./helpers.js";
 
 for (const [mode, connect] of modes) {
+  test(`${mode}: only declared dimensions are logged`, async () => {
+    const agent = await createAgent();
+    const [client, meter] = [connect(agent), `pages_${agent.account.slice(0, 12).toLowerCase()}`];
+    const dims = { zone: "north", email: "ada@example.org" };
+    const logged = async ({ index }) => {
+      const event = await creto(["event", "get", String(index), "--addenda"]);
+      assert.match(JSON.stringify(event.addenda), /ada@example.org/);
+      return Object.keys(event.body.dims).sort();
+    };
+    const declare = (...names) => creto(["meter", "define", meter, "--unit", "page", ...names.map((name) => `--group-by=${name}`)]);
+    const first = await client.record({ [meter]: 1 }, { idempotencyKey: "first", dims });
+    assert.deepEqual(await logged(first), ["creto.omitted"]);
+    await declare("zone");
+    assert.deepEqual(await logged(await client.record({ [meter]: 1 }, { dims })), ["creto.omitted", "zone"]);
+
+    // A retry is the same event, whatever has been declared since.
+    for (const names of [["zone"], ["zone", "email"]]) {
+      await declare(...names);
+      assert.deepEqual(await connect(agent).record({ [meter]: 1 }, { idempotencyKey: "first", dims }), { ...first, duplicate: true });
+      await failure(client.record({ [meter]: 1 }, { idempotencyKey: "first", dims: { ...dims, email: "bob" } }), ConflictError);
+    }
+  });
+
   test(`${mode}: usage counts once and stops at the quota of the parent`, async () => {
     const parent = await createAgent("--quota", "tokens=1000/24h");
     const agent = await createAgent("--parent", parent.name);

@@ -41,6 +41,7 @@ type Member struct {
 var memberRules = map[string]rule[*Member]{
 	cretov1.EventService_Submit_FullMethodName:          nil, // signatures authorize the events
 	cretov1.IdentityService_GetTenant_FullMethodName:    nil,
+	cretov1.GatewayService_GetDimensions_FullMethodName: nil,
 	cretov1.LedgerService_GetHeads_FullMethodName:       nil,
 	cretov1.LedgerService_GetConsistency_FullMethodName: nil,
 

@@ -20,7 +20,7 @@ def test_record_and_query(agent, connect):
     first = client.record({"tokens": 900, "bytes": 2**53 + 1}, cost="0.1", dims={"job": "é"})
     client.record({"tokens": 50}, cost=Decimal("0.2"))
     assert not first.duplicate
-    assert "é" in agent.cluster.run("event", "get", str(first.index), "-o", "json")
+    assert "é" in agent.cluster.run("event", "get", str(first.index), "--addenda", "-o", "json")
 
     totals = {row.meter: (row.total, row.count) for row in client.usage()}
     assert totals["tokens"] == (950, 2)
@@ -37,6 +37,30 @@ def test_record_and_query(agent, connect):
     assert (budget.currency, budget.period, budget.limit) == ("USD", "day", 5)
     assert (budget.used, budget.remaining) == (Decimal("0.3"), Decimal("4.7"))
     assert first.time < budget.resets_at <= first.time + DAY
+
+
+def test_only_declared_dimensions_are_logged(agent, connect):
+    meter, dims = f"pages_{agent.id[:12].lower()}", {"zone": "north", "email": "ada@example.org"}
+    cluster, client = agent.cluster, connect()
+
+    def logged(recorded):
+        event = json.loads(cluster.run("event", "get", str(recorded.index), "--addenda", "-o", "json"))
+        assert "ada@example.org" in json.dumps(event["addenda"])
+        return set(event["body"]["dims"])
+
+    first = client.record({meter: 1}, dims=dims, idempotency_key="first")
+    assert logged(first) == {"creto.omitted"}
+    cluster.run("meter", "define", meter, "--unit", "page", "--group-by", "zone")
+    assert logged(client.record({meter: 1}, dims=dims)) == {"zone", "creto.omitted"}
+
+    # A retry is the same event, whatever has been declared since.
+    for declared in (["zone"], ["zone", "email"]):
+        cluster.run("meter", "define", meter, "--unit", "page", *(f"--group-by={d}" for d in declared))
+        again = connect().record({meter: 1}, dims=dims, idempotency_key="first")
+        assert (again.duplicate, again.index) == (True, first.index)
+        with pytest.raises(creto.ConflictError):
+            client.record({meter: 1}, dims=dims | {"email": "bob"}, idempotency_key="first")
+    assert client.usage(meter)[0].total == 2
 
 
 def test_idempotency_key_counts_once(connect):

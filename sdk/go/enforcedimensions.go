@@ -1,0 +1,94 @@
+package creto
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"log/slog"
+	"os"
+	"sync"
+	"time"
+
+	"github.com/creto-systems/creto/internal/durable"
+	"github.com/creto-systems/creto/meter/dimension"
+)
+
+const (
+	// declarationsWait is how long signing waits for a node, and declarationsPause how long it then
+	// does not ask again.
+	declarationsWait  = time.Second
+	declarationsPause = 5 * time.Second
+	// declarationsAge is how often an idle enforcer reads the declarations, to have them in an outage.
+	declarationsAge = time.Minute
+)
+
+// declarations gives an enforcer the declared dimensions. It signs reports while the ledger is
+// away, so it falls back to the last ones that it read, which a file keeps across restarts.
+type declarations struct {
+	agent *Agent
+	file  string // empty without a journal
+	log   *slog.Logger
+
+	mu      sync.Mutex
+	last    dimension.Declared // guarded by mu
+	saved   []byte             // guarded by mu
+	retryAt time.Time          // guarded by mu
+}
+
+func newDeclarations(a *Agent, journal string, log *slog.Logger) *declarations {
+	d := &declarations{agent: a, log: log}
+	if log == nil {
+		d.log = slog.New(slog.DiscardHandler)
+	}
+	if journal != "" {
+		d.file = journal + ".dimensions"
+		d.saved, _ = os.ReadFile(d.file) // the first read replaces a missing or damaged file
+		_ = json.Unmarshal(d.saved, &d.last)
+	}
+	return d
+}
+
+func (d *declarations) splitter() *dimension.Splitter {
+	return &dimension.Splitter{Cache: &d.agent.declared, Read: func() (dimension.Declared, error) { return d.read(context.Background()), nil }}
+}
+
+// keepCurrent reads the declarations if they are old. Call it when a node has answered.
+func (d *declarations) keepCurrent(ctx context.Context) {
+	d.mu.Lock()
+	isKnown := d.last != nil
+	d.retryAt = time.Time{}
+	d.mu.Unlock()
+	if !isKnown || d.agent.declared.Recent(declarationsAge) == nil {
+		d.read(ctx)
+	}
+}
+
+// read returns the current declarations or, if no node answers, the last known ones.
+func (d *declarations) read(ctx context.Context) dimension.Declared {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if time.Now().Before(d.retryAt) {
+		return d.last
+	}
+	wait := declarationsWait
+	if d.last == nil { // there is nothing to fall back to
+		wait = declarationsPause
+	}
+	ctx, cancel := context.WithTimeout(ctx, wait)
+	defer cancel()
+	declared, err := d.agent.readDeclared(ctx)
+	if err != nil {
+		d.log.Warn("cannot read the declared dimensions; using the last known ones", "error", err)
+		d.retryAt = time.Now().Add(declarationsPause)
+		return d.last
+	}
+	d.last = declared
+	if text, _ := json.Marshal(declared); d.file != "" && !bytes.Equal(text, d.saved) { // strings always encode
+		if err := durable.Replace(d.file, text, 0o600); err != nil {
+			d.log.Warn("cannot save the declared dimensions", "error", err)
+		} else {
+			d.saved = text
+		}
+	}
+	return declared
+}
