@@ -165,7 +165,6 @@ func (d *demo) sendRows(ctx context.Context, n int, a *demoAgent, base time.Time
 		}
 		body := meter.UsageBody{
 			Quantities: []verify.Quantity{{Meter: meterInput, N: r.Input}, {Meter: meterOutput, N: r.Output}, {Meter: meterRequests, N: 1}},
-			Dims:       []meter.Dim{{Name: "model", Value: "code"}},
 		}
 		err := batch.AddUsage(body, creto.WithClientTime(base.Add(r.After)))
 		if errors.Is(err, creto.ErrBatchFull) {

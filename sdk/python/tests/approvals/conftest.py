@@ -7,7 +7,6 @@ import tempfile
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-import httpx
 import pytest
 
 SOFT = """
@@ -68,25 +67,6 @@ def bot(cluster, monkeypatch):
 def client(bot):
     with bot.client() as client:
         yield client
-
-
-@pytest.fixture
-def open_plain(cluster, bot):
-    """Opens a request for a payment as SDKs before feature level 4 do, and returns its ID."""
-
-    def open_plain(key, parameters):
-        text = json.dumps(parameters)
-        action = {"operation": "pay", "resource": f"account:{bot.account}", "parameters": text}
-        response = httpx.post(
-            f"{cluster.urls[0]}/v1/tenants/{cluster.env['CRETO_TENANT']}/approvals",
-            headers={"Authorization": f"Bearer {bot.token}"},
-            json={"action": action, "idempotency_key": key},
-            timeout=60,
-            trust_env=False,
-        )
-        return int(response.raise_for_status().json()["detail"]["approval"]["request_id"])
-
-    return open_plain
 
 
 @pytest.fixture

@@ -272,20 +272,6 @@ def test_a_recorded_request_is_claimed_once(client):
     assert (client.get_approval(approval.id).outcome, client.budgets()[0].used) == ("executed", 1)
 
 
-def test_resumes_a_request_with_plain_parameters(cluster, open_plain):
-    request = open_plain("k", {**BIG, "rate": "0.5", "purpose_": "a"})
-    cluster.edit(request, {"amount": 800, "rate": "0.25", "purpose_": "b"})
-
-    @creto.require_approval(idempotency_key="k", timeout=0)
-    def pay(amount: int, rate: float, purpose: str, note: str | None = None):
-        return amount, rate, purpose, note
-
-    with pytest.raises(creto.ApprovalPendingError) as pending:
-        pay(900, 0.5, "a")
-    cluster.approve(pending.value.approval.id)
-    assert pay(900, 0.5, "a") == (800, 0.25, "b", None)
-
-
 def test_an_invalid_request_is_not_repeated_with_plain_parameters(client):
     sent = []
     client._http.event_hooks["request"] = [sent.append]

@@ -113,13 +113,11 @@ def export(cluster, path, last):
     return events
 
 
-def test_the_export_confirms_no_guess(framework, cluster, open_plain, monkeypatch, tmp_path):
+def test_the_export_confirms_no_guess(framework, cluster, monkeypatch, tmp_path):
     # A digest that confirms a guess recurs with equal content, and not with other content.
     contents, bots = [("acme", 5), ("acme", 5), ("initech", 7)], []
-    requests = [
-        [open_plain(f"plain-{n}", {"payee": payee, "amount": 900})]
-        for n, (payee, _) in enumerate(contents)
-    ]
+    with cluster.create_agent().client() as control:  # usage has such a digest
+        requests = [[control.record({payee: 1}).index] for payee, _ in contents]
     for payee, amount in contents:
         bots.append(cluster.create_agent(scope="pay"))
         monkeypatch.setenv("CRETO_TOKEN", bots[-1].token)
@@ -133,7 +131,7 @@ def test_the_export_confirms_no_guess(framework, cluster, open_plain, monkeypatc
         cluster.run("erase", "request", str(request))
     events = export(cluster, tmp_path / "log", max(requests[-1]))
     logs = [digests([events[i] for i in ids]) for ids in requests]
-    assert (logs[0] & logs[1]) - logs[2], "the test does not find plain parameters"
+    assert (logs[0] & logs[1]) - logs[2], "the test does not find an unsalted digest"
     assert not (logs[3] & logs[4]) - logs[5]
 
 

@@ -2,7 +2,6 @@
 
 import asyncio
 import copy
-import hashlib
 import json
 import uuid
 from dataclasses import dataclass, field
@@ -293,22 +292,6 @@ def test_openai_agents_resumes_an_agent_that_runs_as_a_tool(cluster, bot):
     run.agent = agents.Agent(name="boss", model=model, tools=[inner.as_tool("payer", "Pays.")])
     assert run.step("pay") == 1
     cluster.approve(*cluster.pending(bot))
-    assert (run.resume(), run.paid) == (0, [900])
-
-
-@pytest.mark.parametrize("framework", [LangGraph, OpenAIAgents, AgentFramework])
-def test_resumes_a_request_from_before_level_4(framework, cluster, open_plain, monkeypatch):
-    run = framework(900, call_id="call")
-    key = {
-        LangGraph: f"langgraph/{hashlib.sha256(repr((run.id, 'call-0')).encode()).hexdigest()}",
-        OpenAIAgents: "openai-agents/call-0",
-        AgentFramework: f"agent-framework/{run.id}/call-0",
-    }[framework]
-    request = open_plain(key, {"amount": 900, "currency": "EUR"})
-    with monkeypatch.context() as earlier:  # its saved state has no conversation
-        earlier.setattr(creto.openai_agents, "_conversation", lambda *_: "")
-        assert run.start() == 1
-    cluster.approve(request)
     assert (run.resume(), run.paid) == (0, [900])
 
 
