@@ -70,8 +70,8 @@ var Breaks = []Break{
 		Old:       "\ngrep kim@globex",
 		New:       "\n! grep kim@globex",
 	},
-	{Changelog: "Go's `Request.Erasable` and `Agent.Action` are gone.", Test: "TestGoAPI", Report: "sdk/go: (*Agent).Action: removed"},
-	{Changelog: "Go's `Request.Erasable` and `Agent.Action` are gone.", Test: "TestGoAPI", Report: "sdk/go: Request.Erasable: removed"},
+	{Changelog: "Go's `Request.Erasable` and `Agent.Action` are gone.", Test: "TestGoAPI", Report: "sdk/go.(*Agent).Action: removed"},
+	{Changelog: "Go's `Request.Erasable` and `Agent.Action` are gone.", Test: "TestGoAPI", Report: "sdk/go.Request.Erasable: removed"},
 }
 
 const createGone = "creto account create --parent bot --name customer:gone -q\n"
