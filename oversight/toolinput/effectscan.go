@@ -57,7 +57,7 @@ func (s *scan) script(text string) {
 	if text == "" || !s.spend(len(text)+256) {
 		return
 	}
-	if file, ok := parseScript(text); ok {
+	if file, err := ParseScript(text); err == nil {
 		s.walk(file, "")
 	} else {
 		s.malformed(text)

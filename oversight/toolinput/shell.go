@@ -3,7 +3,9 @@ package toolinput
 import (
 	"errors"
 	"io"
+	"maps"
 	"runtime"
+	"slices"
 	"strings"
 
 	"mvdan.cc/sh/v3/syntax"
@@ -30,13 +32,26 @@ func (r shallowReader) Read(b []byte) (int, error) {
 	return r.text.Read(b[:min(len(b), 1024)])
 }
 
-func parseScript(text string) (file *syntax.File, ok bool) {
-	defer func() { ok = recover() == nil && ok }()
+var errUnparsable = errors.New("the script is too large or too complex")
+
+// ParseScript parses an untrusted Bash script, with its comments.
+func ParseScript(text string) (file *syntax.File, err error) {
+	defer func() {
+		if recover() != nil {
+			file, err = nil, errUnparsable
+		}
+	}()
 	if len(text) > maxScriptBytes {
-		return nil, false
+		return nil, errUnparsable
 	}
-	file, err := syntax.NewParser(syntax.Variant(syntax.LangBash), syntax.KeepComments(true)).Parse(shallowReader{strings.NewReader(text)}, "")
-	return file, err == nil
+	return syntax.NewParser(syntax.Variant(syntax.LangBash), syntax.KeepComments(true)).Parse(shallowReader{strings.NewReader(text)}, "")
+}
+
+// Targets returns the programs that a Bash script visibly runs, and the files that it writes.
+func Targets(script string) []string {
+	f := newFacts()
+	f.script(script, 0)
+	return slices.AppendSeq(slices.Collect(maps.Keys(f.programs)), maps.Keys(f.writes))
 }
 
 // script records everything that a Bash script visibly does, on any branch.
@@ -44,8 +59,8 @@ func (f *facts) script(text string, depth int) {
 	if f.unreadable = f.unreadable || depth > maxScriptDepth; f.unreadable {
 		return
 	}
-	file, ok := parseScript(text)
-	if !ok {
+	file, err := ParseScript(text)
+	if err != nil {
 		f.unreadable = true
 		return
 	}

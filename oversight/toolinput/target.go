@@ -32,8 +32,8 @@ const unknownTarget = "$"
 
 // TargetOf returns a command's target. known is false if there are several, or if the shell computes it.
 func TargetOf(command string) (_ Target, known bool) {
-	file, ok := parseScript(command)
-	if !ok {
+	file, err := ParseScript(command)
+	if err != nil {
 		return Target{}, false
 	}
 	w := new(targets)

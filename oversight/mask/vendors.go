@@ -1,0 +1,120 @@
+package mask
+
+import (
+	stdregexp "regexp"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/betterleaks/betterleaks/v2/config"
+
+	"github.com/creto-systems/creto/access/authn/tokentext"
+	"github.com/creto-systems/creto/internal/lazy/regexp"
+)
+
+// A vendorRule recognizes one format of tokens.
+type vendorRule struct {
+	pattern func() *stdregexp.Regexp
+	group   int // of the token; 0 means the first that is not empty
+}
+
+type keyword struct {
+	text string
+	rule *vendorRule
+}
+
+// keywords has the rules by the first two bytes of their keywords.
+//
+// Only the patterns of Betterleaks are used. Its filters and allow comments tell a scanner what not to
+// report, which an agent must not control, and its generic rules match source code.
+var keywords = sync.OnceValue(func() map[[2]byte][]keyword {
+	c, err := config.Default()
+	if err != nil {
+		panic(err) // the rules are embedded, and a test loads them
+	}
+	own := config.Rule{Regex: `(?:` + strings.Join(tokentext.Prefixes, "|") + `)[\w-]{40,}`, Keywords: tokentext.Prefixes}
+	index := make(map[[2]byte][]keyword)
+	for _, r := range append(c.Rules, own) {
+		needsOthers := r.Confidence != "high" && slices.ContainsFunc(r.Components, func(c config.Component) bool { return !c.Optional })
+		if r.SkipReport || needsOthers || r.Path != "" || r.Regex == "" || strings.HasPrefix(r.ID, "generic-") {
+			continue
+		}
+		rule := &vendorRule{sync.OnceValue(func() *stdregexp.Regexp { return stdregexp.MustCompile(r.Regex) }), r.ValueGroup}
+		for _, k := range r.Keywords {
+			index[[2]byte([]byte(k))] = append(index[[2]byte([]byte(k))], keyword{k, rule})
+		}
+	}
+	return index
+})
+
+const (
+	// margin is how many bytes before a word can have its keyword.
+	margin = 96
+	// maxVendorWork limits the bytes that the patterns read for one original. After it, each random word
+	// near a keyword counts as a token.
+	maxVendorWork = 256 << 10
+)
+
+// vendorScan looks for tokens in the strings of one original.
+type vendorScan struct{ work int }
+
+func isInToken(c byte) bool { return isBase64(c) || c == '_' || c == '-' }
+
+// find runs the patterns only around words that look random, so most calls never load them.
+func (v *vendorScan) find(t *source) {
+	for at := 0; at < len(t.text); at++ {
+		word := span{at, skip(t.text, at, func(c byte) bool { return isInToken(c) || oneOf(".:~|%")(c) })}
+		if at = word.end; !isRandom(t.text[word.start:word.end], isInToken) {
+			continue
+		}
+		window := span{max(0, word.start-margin), min(len(t.text), word.end+2)}
+		for _, rule := range rulesFor(t.lower[window.start:window.end]) {
+			if v.work += window.end - window.start; v.work <= maxVendorWork {
+				rule.find(t, window, word)
+			} else if word.end-word.start <= maxValue {
+				t.addToken(span{word.start, min(word.end, inertEnd(t.text[:word.end], word.start))})
+				break
+			}
+		}
+	}
+}
+
+func rulesFor(lower string) (rules []*vendorRule) {
+	index := keywords()
+	for i := 0; i+1 < len(lower); i++ {
+		for _, k := range index[[2]byte{lower[i], lower[i+1]}] {
+			if strings.HasPrefix(lower[i:], k.text) && !slices.Contains(rules, k.rule) {
+				rules = append(rules, k.rule)
+			}
+		}
+	}
+	return rules
+}
+
+func (r *vendorRule) find(t *source, window, word span) {
+	for _, match := range r.pattern().FindAllStringSubmatchIndex(t.text[window.start:window.end], -1) {
+		group := r.group
+		for i := 1; group == 0 && 2*i < len(match); i++ {
+			if match[2*i] < match[2*i+1] {
+				group = i
+			}
+		}
+		token := span{window.start + match[2*group], window.start + match[2*group+1]}
+		if match[2*group] >= 0 && token.end > word.start && inertEnd(t.text[:token.end], token.start) == token.end {
+			t.addToken(token)
+		}
+	}
+}
+
+var (
+	// address matches the start of a webhook's URL, and domain what follows the first label of a host.
+	address = regexp.MustCompile(`^(\w+://[^/]*|[\w-]+(\.[\w-]+)*\.[a-z]{2,6})(/|$)`)
+	domain  = regexp.MustCompile(`^[\w-]*(\.[a-z0-9-]+)*\.[a-z]{2,6}([:/\s"']|$)`)
+)
+
+func (t *source) addToken(token span) {
+	token.start += len(address.FindString(t.text[token.start:token.end]))
+	if isRandom(t.text[token.start:token.end], isInToken) && !domain.MatchString(t.text[token.end:min(len(t.text), token.end+margin)]) {
+		t.found = append(t.found, candidate{span: token, from: token.start})
+	}
+}
