@@ -161,9 +161,9 @@ func (d *denial) describeRequest(r *request, state *approvalapi.State, readable 
 		readable = readable || r.Can(roles.ApprovalRead) || r.Roles.Has(roles.Member) && a.Involves(r.Human)
 	} else if asked, err := kind.DecodeRequestBody(body); err == nil && leaf.Kind == kind.Request {
 		action := &asked.Action
-		shown = display.Request{Operation: action.Operation, Resource: action.Resource, Parameters: action.Parameters}
-		if shown.OwnAccount = action.Resource == "account:"+leaf.Account.String(); readable && action.Erasable() {
-			shown.Parameters = state.Addendum(d.Index, action.Arguments)
+		shown = display.Request{Operation: action.Operation, Resource: action.Resource}
+		if shown.OwnAccount = action.Resource == "account:"+leaf.Account.String(); readable {
+			shown.Parameters = state.Arguments(d.Index, action)
 		}
 	} else {
 		return false

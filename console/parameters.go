@@ -18,24 +18,27 @@ import (
 // suggest puts the form's parameters into an edit, in the form that the request's action has. It
 // returns the addendum of erasable ones.
 func (c *Console) suggest(r *request, body *kind.DecideBody) (addenda []nhi.Addendum, err error) {
-	var erasable bool
-	var original []byte
-	err = c.cfg.Approvals.Current(r.Context(), r.Tenant, func(state *approvalapi.State) (err error) {
-		if original, _, err = state.Arguments(body.Ballots[0].Request); err == nil {
-			a, _ := oversight.GetApproval(state.View, body.Ballots[0].Request)
-			erasable = a.Action.Erasable()
+	var erasable, unchanged bool
+	text := []byte(r.PostForm.Get("parameters"))
+	err = c.cfg.Approvals.Current(r.Context(), r.Tenant, func(state *approvalapi.State) error {
+		a, ok := oversight.GetApproval(state.View, body.Ballots[0].Request)
+		if !ok {
+			return failure(http.StatusNotFound, "%s", sentence(oversight.ErrNoApproval.Error()))
 		}
-		return err
+		erasable = a.Action.Erasable()
+		if canonical, err := kind.CanonicalArguments(text); err == nil && len(text) > 0 {
+			text, unchanged = state.KeepCredentials(a, canonical), bytes.Equal(canonical, state.Arguments(a.ID, &a.Action))
+		}
+		return nil
 	})
 	if err != nil {
 		return nil, err
 	}
-	text := []byte(r.PostForm.Get("parameters"))
 	if !erasable {
 		body.Parameters, err = kind.CanonicalParameters(text)
 	} else if len(text) == 0 {
 		err = errors.New("enter the parameters as a JSON object")
-	} else if text, err = kind.CanonicalArguments(text); err == nil && bytes.Equal(text, original) {
+	} else if text, err = kind.CanonicalArguments(text); unchanged {
 		err = errors.New("the suggested parameters equal the request's; change them, or approve the request")
 	} else {
 		addenda, body.Arguments = r.addendum(string(text))

@@ -99,7 +99,7 @@ func ownGitCommands(state *approvalapi.State, run *sandbox.Info, latest []*overs
 		if a.Action.Operation != sandboxkind.ActionCommand {
 			continue
 		}
-		command := &runevidence.Action{ID: a.ID, Arguments: state.RawArguments(a), Outcome: a.Outcome()}
+		command := &runevidence.Action{ID: a.ID, Arguments: state.Arguments(a.ID, &a.Action), Outcome: a.Outcome()}
 		if a.Allowed {
 			command.Decision = runevidence.Allowed
 		}

@@ -51,6 +51,7 @@ var formats = []struct {
 	}},
 	{control.Magic, verifyControls},
 	{control.MagicV2, verifyControls},
+	{control.MagicV3, verifyControls},
 	{message.Magic, func(_ context.Context, p *pass) (err error) {
 		p.result.Report, p.result.Message, err = message.Verify(p.input, p.trust, p.options.Options)
 		return err

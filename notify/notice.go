@@ -19,6 +19,7 @@ import (
 	"github.com/creto-systems/creto/oversight/approvalapi"
 	"github.com/creto-systems/creto/oversight/display"
 	"github.com/creto-systems/creto/oversight/kind"
+	"github.com/creto-systems/creto/oversight/mask/mark"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
@@ -191,8 +192,8 @@ func readRequest(state *approvalapi.State, id uint64) (*request, error) {
 
 func (r *request) pending() bool { return r.State == kind.StatePending }
 
-// parameters returns the action's JSON object, which the keyring has checked against its digest. It
-// is empty if the arguments were erased.
+// parameters returns the action's JSON object, with masks in place of credentials. It is
+// empty if the arguments were erased.
 func (r *request) parameters() []byte { return []byte(r.detail.GetAction().GetParameters()) }
 
 func (r *request) erased() bool { return r.detail.GetArgumentsErased() }
@@ -278,6 +279,9 @@ func (r *request) facts() []fact {
 		{"Delegation", strings.Join(delegation, " > ")}, {"Why", strings.ReplaceAll(strings.Join(why, " "), "`", `"`)}, {"Reserves", strings.Join(reserved, ", ")},
 	}
 	facts = append(facts, fact{"Caused by", strings.Join(approvalapi.CauseSentences(r.detail), " ")})
+	if r.detail.GetCredentials() > 0 {
+		facts = append(facts, fact{"Credential", "The call has one. " + mark.Advice})
+	}
 	if r.erased() && r.pending() {
 		facts = append(facts, fact{"Parameters", "erased, so the request cannot be approved"})
 	} else if r.erased() {

@@ -55,6 +55,9 @@ func webhookBody(n *notice) ([]byte, error) {
 		if r.erased() {
 			data["arguments_erased"] = true
 		}
+		if n := r.detail.GetCredentials(); n > 0 {
+			data["credentials"] = n
+		}
 		if cutoff := r.RestoredTo(); cutoff != 0 {
 			data["restored_to"] = timestamp(cutoff)
 		}

@@ -9,6 +9,7 @@ import (
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/oversight/kind"
+	"github.com/creto-systems/creto/oversight/mask/mark"
 )
 
 // withArguments tells the ledger how to check, store and erase the arguments of requests and decisions.
@@ -53,6 +54,9 @@ func checkCanonical(ev *nhi.Event, addenda []nhi.Addendum) error {
 	canonical, err := kind.CanonicalArguments(addenda[n].Data)
 	if err == nil && !bytes.Equal(canonical, addenda[n].Data) {
 		return &kind.InvalidError{Field: "arguments", Reason: "are not canonical JSON; sort the members and remove white space"}
+	}
+	if err == nil && ev.Kind == kind.Decide && mark.In(canonical) {
+		return errSuggestsMask
 	}
 	return err
 }

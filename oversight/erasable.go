@@ -7,15 +7,25 @@ import (
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/oversight/kind"
+	"github.com/creto-systems/creto/oversight/mask/mark"
 )
 
 var errArgumentsMissing = &kind.InvalidError{Field: "arguments", Reason: "are not among the event's addenda"}
+
+// errSuggestsMask keeps a tool from running with a mask as its password. The ledger does not put the value
+// back, because the approver could then move it to where they can read it.
+var errSuggestsMask = &kind.InvalidError{
+	Field: "suggested parameters", Reason: "have a mask; replace it, for example with an environment variable, or respond with feedback instead",
+}
 
 // checkEditForm repeats request.checkEditForm at the edge, because a refused event stays in the log
 // with its parameters.
 func checkEditForm(_ context.Context, v ledger.View, ev *nhi.Event, _ *nhi.PublicKey) error {
 	body, err := kind.DecodeBody(ev.Kind, ev.Body)
 	if b, ok := body.(*kind.DecideBody); ok && b.Choice == kind.Edit {
+		if mark.In(b.Parameters) {
+			return errSuggestsMask
+		}
 		if r, ok := load(v, b.Ballots[0].Request); ok {
 			return r.checkEditForm(b)
 		}

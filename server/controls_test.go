@@ -7,7 +7,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -173,7 +172,7 @@ func TestControlRecord(t *testing.T) {
 	afterRequest.want(controls.ApprovalsFile, "request")
 	afterRequest.want(controls.GapsFile, "type", "break-glass", "hook_missing")
 	for _, role := range []roles.Role{roles.Billing, roles.Security} {
-		if err := controls.Download(t.Context(), e.withRole(role), controls.Request{Tenant: e.Tenant}, io.Discard); status.Code(err) != codes.PermissionDenied {
+		if err := controls.Download(t.Context(), e.withRole(role), controls.Request{Tenant: e.Tenant}, must(os.Create(filepath.Join(t.TempDir(), "record")))); status.Code(err) != codes.PermissionDenied {
 			t.Errorf("%s: got %v, want PermissionDenied", role, err)
 		}
 	}

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/creto-systems/creto/access/change/request"
@@ -20,6 +22,7 @@ import (
 	"github.com/creto-systems/creto/nhi/authz/roles"
 	"github.com/creto-systems/creto/nhi/canon"
 	"github.com/creto-systems/creto/nhi/registry"
+	"github.com/creto-systems/creto/oversight/approvalapi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	"github.com/creto-systems/creto/server/domains"
 	"github.com/creto-systems/creto/server/internal/owndata"
@@ -136,7 +139,14 @@ func (e *eventService) GetEvent(ctx context.Context, req *cretov1.GetEventReques
 		if err != nil || !req.GetWithAddenda() || !hasReadableAddenda(stored) {
 			return err
 		}
-		return e.openAddenda(ctx, snap, t, resp.Event, req.GetMaxAddendumBytes())
+		if err := e.openAddenda(ctx, snap, t, stored, resp.Event, addendaOptions{limit: req.GetMaxAddendumBytes()}); err != nil {
+			return err
+		}
+		if len(resp.Event.GetMaskedAddenda()) > 0 && !req.GetWithMasked() && !req.GetWithoutSignature() {
+			return status.Errorf(codes.FailedPrecondition,
+				"event %d has a credential, so only a masked copy of it can be read; upgrade creto, or set with_masked", req.GetIndex())
+		}
+		return nil
 	})
 	if err != nil {
 		return nil, err
@@ -213,8 +223,20 @@ func (s *Server) eventView(snap *ledger.Snapshot, t ledger.Tenant, e *ledger.Sto
 	return v, nil
 }
 
-// openAddenda adds a leaf's decrypted addenda to its view, except those above a limit that is not 0.
-func (e *eventService) openAddenda(ctx context.Context, snap *ledger.Snapshot, t ledger.Tenant, v *cretov1.EventView, limit uint32) error {
+type addendaOptions struct {
+	limit    uint32 // if not 0, larger addenda are left out
+	unmasked bool
+}
+
+// mayReadCredentials reports whether the caller is a tenant admin. They publish policies, and a replay
+// needs the exact calls.
+func mayReadCredentials(ctx context.Context) bool {
+	c, ok := ctx.Value(callKey{}).(*call)
+	return ok && (c.held.own | c.held.token).Has(roles.TenantAdmin)
+}
+
+// openAddenda adds a leaf's decrypted addenda to its view, or masked copies of those with credentials.
+func (e *eventService) openAddenda(ctx context.Context, snap *ledger.Snapshot, t ledger.Tenant, stored *ledger.StoredEvent, v *cretov1.EventView, o addendaOptions) error {
 	sizes, err := snap.AddendumSizes(t.Slot, v.GetIndex())
 	if err != nil {
 		return err
@@ -222,7 +244,7 @@ func (e *eventService) openAddenda(ctx context.Context, snap *ledger.Snapshot, t
 	v.OmittedAddenda = make(map[uint32]uint32)
 	total := 0
 	sizes = slices.DeleteFunc(sizes, func(a ledger.AddendumSize) bool {
-		if limit != 0 && a.Size > int(limit) {
+		if o.limit != 0 && a.Size > int(o.limit) {
 			v.OmittedAddenda[uint32(a.Ordinal)] = uint32(a.Size)
 			return true
 		}
@@ -247,6 +269,12 @@ func (e *eventService) openAddenda(ctx context.Context, snap *ledger.Snapshot, t
 		plain, err := e.s.openAddendum(snap.LedgerID(), t.ID, *sealed)
 		if err != nil {
 			return err
+		}
+		if !o.unmasked {
+			if masked := approvalapi.MaskAddendum(stored.Leaf.Kind, stored.Payload, plain); masked != nil {
+				v.MaskedAddenda = append(v.MaskedAddenda, &cretov1.MaskedAddendum{Digest: a.Digest[:], Data: masked})
+				continue
+			}
 		}
 		v.Addenda = append(v.Addenda, &cretov1.Addendum{Salt: plain.Salt[:], Data: plain.Data})
 	}
@@ -371,7 +399,7 @@ func (e *eventService) ListEvents(ctx context.Context, req *cretov1.ListEventsRe
 			}
 			if req.GetWithAddenda() {
 				if ok, err = mayListAddenda(ctx, snap, t, stored); ok && hasReadableAddenda(stored) {
-					err = e.openAddenda(ctx, snap, t, v, 0)
+					err = e.openAddenda(ctx, snap, t, stored, v, addendaOptions{unmasked: req.GetUnmasked() && mayReadCredentials(ctx)})
 				}
 				if err != nil {
 					return err

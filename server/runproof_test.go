@@ -59,7 +59,10 @@ func TestRunEvidence(t *testing.T) {
 	for _, step := range []struct {
 		name string
 		run  func(*testing.T)
-	}{{"end", e.needsEnd}, {"readers", e.servesReaders}, {"console", e.showsPage}, {"changes", e.detectsChanges}, {"crash", e.survivesCrashAndErasure}} {
+	}{
+		{"end", e.needsEnd}, {"readers", e.servesReaders}, {"console", e.showsPage}, {"changes", e.detectsChanges},
+		{"credentials", e.masksCredentials}, {"crash", e.survivesCrashAndErasure},
+	} {
 		t.Run(step.name, func(t *testing.T) { e.t = t; step.run(t) })
 		e.t = t
 	}

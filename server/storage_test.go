@@ -174,7 +174,7 @@ func TestListsBoundTheArgumentsTheyRead(t *testing.T) {
 	err := approvalapi.New(approvals).Current(t.Context(), a.Tenant, func(state *approvalapi.State) error {
 		state.TakeTurns(ctx, a.approvers[0])
 		read.Store(0)
-		_, _, err := state.Arguments(last)
+		_, err := state.Detail(last, nhi.ID{})
 		return err
 	})
 	if err == nil || read.Load() != 0 {

@@ -66,6 +66,7 @@ type eventDetail struct {
 	Detail   any              `json:"detail,omitempty"`
 	Result   any              `json:"result,omitempty"` // Detail with named fields
 	Addenda  []string         `json:"addenda,omitempty"`
+	Masked   []string         `json:"masked_addenda,omitempty"` // copies of those with credentials
 	State    string           `json:"addenda_state,omitempty"`
 	Leaf     string           `json:"leaf" table:"-"`
 	Payload  string           `json:"payload,omitempty" table:"-"`
@@ -137,6 +138,9 @@ func detailOf(p *cretov1.EventView) (*eventDetail, error) {
 	}
 	for _, a := range p.GetAddenda() {
 		d.Addenda = append(d.Addenda, cmdenv.Printable(a.GetData()))
+	}
+	for _, a := range p.GetMaskedAddenda() {
+		d.Masked = append(d.Masked, cmdenv.Printable(a.GetData()))
 	}
 	return d, nil
 }

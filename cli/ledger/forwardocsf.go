@@ -55,7 +55,7 @@ func runForwardOCSF(ctx context.Context, env *cmdenv.Env, o *forwardOptions) err
 				}
 				if o.parameters && view.Kind == oversight.Request {
 					var err error
-					if entry.Addenda, err = fetchAddenda(ctx, cl, tenant, p.GetIndex()); err != nil {
+					if entry.Addenda, entry.Masked, err = fetchAddenda(ctx, cl, tenant, p.GetIndex()); err != nil {
 						return err
 					}
 				}
@@ -75,21 +75,28 @@ func runForwardOCSF(ctx context.Context, env *cmdenv.Env, o *forwardOptions) err
 	})
 }
 
-// fetchAddenda returns the addenda of an event that are neither erased nor pruned.
-func fetchAddenda(ctx context.Context, cl *creto.Client, tenant nhi.ID, index uint64) (addenda []nhi.Addendum, err error) {
+// fetchAddenda returns the addenda of an event that are neither erased nor pruned, and copies of those
+// with credentials.
+func fetchAddenda(ctx context.Context, cl *creto.Client, tenant nhi.ID, index uint64) (addenda []nhi.Addendum, masked map[nhi.Digest][]byte, err error) {
 	resp, err := cretov1.NewEventServiceClient(cl).GetEvent(ctx, &cretov1.GetEventRequest{Tenant: tenant[:], Index: index, WithAddenda: true, WithoutSignature: true})
 	switch status.Code(err) {
 	case codes.OutOfRange: // pruned
-		return nil, nil
+		return nil, nil, nil
 	case codes.PermissionDenied:
-		return nil, &exit.Failure{Code: exit.Refused, Err: errors.New("--parameters needs the permission event.addenda")}
+		return nil, nil, &exit.Failure{Code: exit.Refused, Err: errors.New("--parameters needs the permission event.addenda")}
 	}
 	for _, p := range resp.GetEvent().GetAddenda() {
 		a := nhi.Addendum{Data: p.GetData()}
 		copy(a.Salt[:], p.GetSalt())
 		addenda = append(addenda, a)
 	}
-	return addenda, err
+	masked = make(map[nhi.Digest][]byte)
+	for _, m := range resp.GetEvent().GetMaskedAddenda() {
+		var digest nhi.Digest
+		copy(digest[:], m.GetDigest())
+		masked[digest] = m.GetData()
+	}
+	return addenda, masked, err
 }
 
 func openDestination(ctx context.Context, env *cmdenv.Env, o *forwardOptions, tenant nhi.ID) (ocsf.Destination, error) {

@@ -196,7 +196,7 @@ file can contain secrets and personal data, and erasure does not reach it.`,
 	f.StringVar(&o.to, "to", "", "end commit time, exclusive")
 	f.BoolVar(&o.payloads, "payloads", false, "include the signed events")
 	f.BoolVar(&o.system, "system", false, "export the system log")
-	f.StringVar(&o.arguments, "arguments", "", "also write the actions' arguments to this file (must not exist); implies --payloads")
+	f.StringVar(&o.arguments, "arguments", "", "also write the actions' exact arguments, with credentials for a tenant admin, to this new file; implies --payloads")
 	c.MarkFlagsMutuallyExclusive("system", "arguments")
 	f.StringVar(&o.out, "out", "", "output file (must not exist)")
 	return c
@@ -208,14 +208,14 @@ func export(ctx context.Context, env *cmdenv.Env, cl *creto.Client, req *cretov1
 		return err
 	}
 	if arguments != "" {
-		if err := exportArguments(ctx, cl, out, arguments); err != nil {
+		if err := exportArguments(ctx, env, cl, out, arguments); err != nil {
 			return errors.Join(err, os.Remove(out)) // so that the same command can be repeated
 		}
 	}
 	return env.PrintObject(v)
 }
 
-func exportArguments(ctx context.Context, cl *creto.Client, export, path string) error {
+func exportArguments(ctx context.Context, env *cmdenv.Env, cl *creto.Client, export, path string) error {
 	h, err := cmdenv.ReadLogHeader(export)
 	if err != nil {
 		return err
@@ -225,8 +225,12 @@ func exportArguments(ctx context.Context, cl *creto.Client, export, path string)
 		return exit.LocalError(fmt.Errorf("write arguments: %w", err))
 	}
 	w := bufio.NewWriter(f)
-	if err := cmp.Or(replay.WriteArguments(ctx, policy.Cluster{Conn: cl, Tenant: h.Tenant}, h, w), w.Flush(), f.Sync(), f.Close()); err != nil {
+	withheld, err := replay.WriteArguments(ctx, policy.Cluster{Conn: cl, Tenant: h.Tenant}, h, w)
+	if err := cmp.Or(err, w.Flush(), f.Sync(), f.Close()); err != nil {
 		return errors.Join(err, os.Remove(path))
+	}
+	if withheld > 0 {
+		env.Infof("warning: %s lacks the arguments of calls with credentials (%d); only a tenant admin can export those", path, withheld)
 	}
 	return nil
 }

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/creto-systems/creto/oversight/mask/mark"
 	"github.com/creto-systems/creto/cli/cmdenv"
 	"github.com/creto-systems/creto/internal/ctxtime"
 	"github.com/creto-systems/creto/internal/paging"
@@ -116,6 +117,10 @@ func (w *requestWatcher) poll(ctx context.Context, announce bool) error {
 		w.console, _, _ = strings.Cut(d.GetConsoleUrl(), "/approvals/")
 		if !d.GetApproval().GetAllowed() {
 			w.asked = append(w.asked, w.last)
+		}
+		if announce && d.GetCredentials() > 0 {
+			line := fmt.Sprintf("creto: request %d (%s) has a credential. %s", w.last, d.GetApproval().GetOperation(), mark.Advice)
+			fmt.Fprint(w.env.Err, notice(line, cmdenv.IsTerminal(w.env.Err), w.fullScreen))
 		}
 		if announce && d.GetOutcome() == "pending" {
 			reasons := cmdenv.Map(d.GetRules(), func(r *cretov1.PolicyRule) string { return cmp.Or(r.GetReason(), r.GetId()) })

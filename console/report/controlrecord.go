@@ -96,3 +96,8 @@ func (b *recordBuffer) Write(p []byte) (int, error) {
 	}
 	return b.data.Write(p)
 }
+
+// WriteAt overwrites bytes that Write has written.
+func (b *recordBuffer) WriteAt(p []byte, at int64) (int, error) {
+	return copy(b.data.Bytes()[at:], p), nil
+}

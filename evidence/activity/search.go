@@ -307,7 +307,8 @@ func (s *search) outcome(leaf *verify.Leaf) (name string, stored bool) {
 	return "refused", false
 }
 
-// open returns a call's action with its decrypted arguments, which are nil if they are gone.
+// open returns a call's action with its arguments, which are nil if they are gone. They are masked before
+// the search reads them, so that no result confirms a guess of a credential.
 func (s *search) open(e *ledger.StoredEvent) (action display.Request, err error) {
 	signed, err := nhi.DecodeEvent(e.Payload)
 	if err != nil {
@@ -321,10 +322,8 @@ func (s *search) open(e *ledger.StoredEvent) (action display.Request, err error)
 	if body.Action.Resource != "account:"+e.Leaf.Account.String() {
 		action.Resource = body.Action.Resource
 	}
-	if !body.Action.Erasable() {
-		action.Parameters = body.Action.Parameters
-	} else if !ledger.AddendaErased(s.state.View, e.Index) {
-		action.Parameters = s.state.Addendum(e.Index, body.Action.Arguments)
+	if !body.Action.Erasable() || !ledger.AddendaErased(s.state.View, e.Index) {
+		action.Parameters = s.state.Arguments(e.Index, &body.Action)
 	}
 	s.bytes += len(action.Parameters)
 	return action, nil

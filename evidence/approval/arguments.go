@@ -2,18 +2,22 @@ package approval
 
 import (
 	"bytes"
+	"encoding/json"
 	"fmt"
 	"slices"
 
+	"github.com/creto-systems/creto/evidence/container"
 	"github.com/creto-systems/creto/evidence/ledgerbody"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/oversight/kind"
+	"github.com/creto-systems/creto/oversight/mask/mark"
 )
 
 // Why a summary lacks erasable arguments.
 const (
 	ArgumentsErased   = "erased"
 	ArgumentsLost     = "lost"     // missing, and the cluster was restored after they were written
+	ArgumentsMasked   = "masked"   // they have a credential, and the file has an unproved copy
 	ArgumentsWithheld = "withheld" // a suggestion for missing arguments, or those of a plain proof
 )
 
@@ -40,13 +44,34 @@ func (r *record) addendum(digest nhi.Digest) (data []byte, ok bool) {
 	return nil, false
 }
 
-// lacksArguments reports whether the leaf names erasable arguments that its entry does not have.
+// lacksArguments reports whether the leaf names erasable arguments of which its entry has neither
+// the original nor a masked copy.
 func (r *record) lacksArguments() bool {
-	if r.arguments() == (nhi.Digest{}) {
+	if r.arguments() == (nhi.Digest{}) || r.MaskedArguments != nil {
 		return false
 	}
 	_, ok := r.addendum(r.arguments())
 	return !ok
+}
+
+// reason returns the digest of the agent's reason for a request, or else zero.
+func (r *record) reason() nhi.Digest {
+	if b, ok := r.body.(*kind.RequestBody); ok && !r.linked {
+		return b.Reasoning
+	}
+	return nhi.Digest{}
+}
+
+// checkMasked requires that each masked copy has a mask, and replaces an addendum that the entry lacks.
+func (r *record) checkMasked() error {
+	replaces := func(masked []byte, digest nhi.Digest) bool {
+		_, present := r.addendum(digest)
+		return masked == nil || digest != nhi.Digest{} && !present && mark.In(masked)
+	}
+	if !replaces(r.MaskedArguments, r.arguments()) || !replaces(r.MaskedReason, r.reason()) || r.MaskedArguments != nil && !json.Valid(r.MaskedArguments) {
+		return fmt.Errorf("%s has a masked copy that replaces nothing", r)
+	}
+	return nil
 }
 
 // allowed reports whether the leaf is the record of an action that needed no approval.
@@ -102,6 +127,8 @@ func (v *verifier) argumentsOf(r *record) (data []byte, missing string) {
 		return data, ""
 	}
 	switch {
+	case r.MaskedArguments != nil:
+		return nil, ArgumentsMasked
 	case v.erased(r):
 		return nil, ArgumentsErased
 	case v.lost(r):
@@ -127,6 +154,9 @@ func (v *verifier) checkArguments() (string, error) {
 	}
 	action := &v.summary.Action
 	switch action.Parameters, action.ArgumentsMissing = v.argumentsOf(v.request); action.ArgumentsMissing {
+	case ArgumentsMasked:
+		action.MaskedParameters = v.request.MaskedArguments
+		return "", container.Skip("the arguments are withheld; the file has a masked copy, which nothing proves")
 	case ArgumentsErased:
 		return "the arguments were erased; the request has only their salted digest", nil
 	case ArgumentsLost:
@@ -141,7 +171,7 @@ func (v *verifier) matchesStanding(b *kind.StandingBody) bool {
 	switch {
 	case !v.action.Erasable():
 		return b.Matches(v.action)
-	case v.request.lacksArguments():
+	case v.summary.Action.ArgumentsMissing != "":
 		unconditional := *b
 		unconditional.Equal, unconditional.AtMost = nil, nil
 		return unconditional.Matches(v.action)

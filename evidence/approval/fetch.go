@@ -319,6 +319,10 @@ func (f *fetcher) addTexts(ctx context.Context, r *record, view *cretov1.EventVi
 	request := f.records[f.request]
 	// A suggestion usually repeats most of the request's arguments, so it must not outlive them.
 	withheld := r != request && request.lacksArguments()
+	r.MaskedReason = container.MaskedCopy(view, r.reason())
+	if !withheld {
+		r.MaskedArguments = container.MaskedCopy(view, r.arguments())
+	}
 	for _, a := range view.GetAddenda() {
 		addendum := nhi.Addendum{Data: a.GetData()}
 		copy(addendum.Salt[:], a.GetSalt())
@@ -337,7 +341,10 @@ func (f *fetcher) addTexts(ctx context.Context, r *record, view *cretov1.EventVi
 	if _, err := fmt.Sscanf(view.GetAddendaState(), "erased at index %d", &erasure); err == nil && (named || len(r.texts()) > 0 || r.lacksArguments()) {
 		return f.addErasure(ctx, r, erasure)
 	}
-	lacks := func(digest nhi.Digest) bool { _, ok := r.addendum(digest); return !ok }
+	lacks := func(digest nhi.Digest) bool {
+		_, ok := r.addendum(digest)
+		return !ok && container.MaskedCopy(view, digest) == nil
+	}
 	if slices.ContainsFunc(r.texts(), lacks) || r.lacksArguments() && !withheld {
 		return f.addLastRestore(ctx, r.Index)
 	}

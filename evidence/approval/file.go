@@ -64,6 +64,11 @@ type Entry struct {
 	Body    []byte         `cbor:"2,keyasint,omitempty"` // of a system leaf
 	Detail  []byte         `cbor:"3,keyasint,omitempty"` // of the leaf's outcome
 	Addenda []nhi.Addendum `cbor:"4,keyasint,omitempty"`
+
+	// These stand in for addenda that have credentials. Nothing proves them.
+
+	MaskedArguments []byte `cbor:"5,keyasint,omitempty"` // of a request, or suggested ones
+	MaskedReason    []byte `cbor:"6,keyasint,omitempty"` // of a request
 }
 
 // freeze returns the part of a published chain that a request's digest covers.

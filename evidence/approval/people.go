@@ -45,6 +45,9 @@ func (v *verifier) text(r *record, digest nhi.Digest) *Text {
 	if data, ok := r.addendum(digest); ok {
 		return &Text{Text: strings.ToValidUTF8(string(data), "\uFFFD")}
 	}
+	if r.MaskedReason != nil && digest == r.reason() {
+		return &Text{Text: strings.ToValidUTF8(string(r.MaskedReason), "\uFFFD"), Masked: true}
+	}
 	if v.erased(r) {
 		return &Text{Erased: true}
 	}
@@ -54,6 +57,9 @@ func (v *verifier) text(r *record, digest nhi.Digest) *Text {
 func (v *verifier) checkTexts() (string, error) {
 	present, erased, lost := 0, 0, 0
 	for _, r := range v.records {
+		if err := r.checkMasked(); err != nil {
+			return "", err
+		}
 		for _, a := range r.Entry.Addenda {
 			if !r.discloses(a) {
 				return "", fmt.Errorf("a text or name of %s does not match its digest", r)
@@ -63,6 +69,7 @@ func (v *verifier) checkTexts() (string, error) {
 			switch text := v.text(r, digest); {
 			case text.Erased:
 				erased++
+			case text.Masked:
 			case !text.Lost:
 				present++
 			case v.lost(r):

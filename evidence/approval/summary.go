@@ -73,6 +73,8 @@ type Action struct {
 	// ArgumentsMissing says why.
 	ArgumentsDigest  string `json:"arguments_digest,omitempty"`
 	ArgumentsMissing string `json:"arguments_missing,omitempty"`
+	// MaskedParameters is the copy for ArgumentsMasked.
+	MaskedParameters json.RawMessage `json:"unproved_masked_parameters,omitempty"`
 }
 
 // Identity is a registered identity.
@@ -86,6 +88,7 @@ type Identity struct {
 // Text is a reason, comment or note.
 type Text struct {
 	Text   string `json:"text"`
+	Masked bool   `json:"masked,omitempty"` // Text is an unproved copy with masks
 	Erased bool   `json:"erased,omitempty"`
 	Lost   bool   `json:"lost,omitempty"` // missing, and the cluster was restored after it was written
 }
@@ -188,7 +191,8 @@ type Vote struct {
 	Eligible   []Basis         `json:"eligible"`
 	Withdrawn  *Act            `json:"withdrawn,omitempty"`
 
-	SuggestedMissing string `json:"suggested_missing,omitempty"` // why the file lacks suggested arguments
+	SuggestedMissing string          `json:"suggested_missing,omitempty"` // why the file lacks suggested arguments
+	MaskedSuggestion json.RawMessage `json:"unproved_masked_suggestion,omitempty"`
 	// SamePersonAs is "a member of the delegation chain" or "another voter", if Summary.Joins shows that.
 	SamePersonAs string `json:"same_person_as,omitempty"`
 }

@@ -19,12 +19,18 @@ func (l *lines) add(label, format string, args ...any) {
 
 var missingText = map[string]string{
 	ArgumentsErased: "erased", ArgumentsLost: "missing since a restore", ArgumentsWithheld: "not in this file",
+	ArgumentsMasked: "withheld",
 }
+
+// maskedLabel precedes a masked copy.
+const maskedLabel = "(masked, unproved) "
 
 func (l *lines) addAction(a *Action) {
 	l.add("action", "%s on %s", a.Operation, a.Resource)
 	if a.ArgumentsMissing == "" {
 		l.add("parameters", "%s", a.Parameters)
+	} else if a.MaskedParameters != nil {
+		l.add("parameters", "%s%s", maskedLabel, a.MaskedParameters)
 	} else {
 		l.add("parameters", "%s; their salted digest is %s", missingText[a.ArgumentsMissing], a.ArgumentsDigest)
 	}
@@ -333,6 +339,8 @@ func (l *lines) addVote(v *Vote, byOwner bool) {
 	}
 	if v.Suggested != nil {
 		detail("suggested", "%s", v.Suggested)
+	} else if v.MaskedSuggestion != nil {
+		detail("suggested", "%s%s", maskedLabel, v.MaskedSuggestion)
 	} else if v.SuggestedMissing != "" {
 		detail("suggested", "%s", missingText[v.SuggestedMissing])
 	}
@@ -410,6 +418,8 @@ func (t *Text) String() string {
 		return "erased"
 	case t.Lost:
 		return "missing since a restore"
+	case t.Masked:
+		return maskedLabel + strconv.Quote(t.Text)
 	}
 	return strconv.Quote(t.Text)
 }

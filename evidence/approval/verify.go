@@ -399,6 +399,9 @@ func (v *verifier) conclude() {
 	if n := len(s.Restores); n > 0 {
 		doesNotProve("that the action did not run, or was not denied, in the part of the log that a restore lost after " + s.Restores[n-1].Cutoff)
 	}
+	if slices.ContainsFunc(v.records, func(r *record) bool { return r.MaskedArguments != nil || r.MaskedReason != nil }) {
+		doesNotProve("the masked copies, or that masked arguments met a standing grant's conditions: the file withholds the originals, and anyone who holds it could change a copy")
+	}
 	if v.textsLost {
 		doesNotProve("that the missing texts were lost: the file shows only a later restore, which loses them if it omits the keyring")
 	}

@@ -115,6 +115,7 @@ func (v *verifier) checkBallot(r *record, b *kind.DecideBody, revision nhi.Diges
 	one.Answers = answers
 	if b.Arguments != (nhi.Digest{}) {
 		one.Suggested, one.SuggestedMissing = v.argumentsOf(r)
+		one.MaskedSuggestion = r.MaskedArguments
 	}
 	// An overdue vote counts after all if its chain loses its quorum and moves to the next step.
 	if one.overdue = !result.Counted && result.State == kind.StatePending; !result.Counted && !one.overdue {

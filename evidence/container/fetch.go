@@ -3,6 +3,7 @@
 package container
 
 import (
+	"bytes"
 	"context"
 
 	"google.golang.org/grpc"
@@ -26,6 +27,16 @@ func (f Fetcher) Proof(ctx context.Context, index uint64) ([]byte, error) {
 
 // Event returns a leaf with the data that its proof omits.
 func (f Fetcher) Event(ctx context.Context, index uint64, withAddenda bool) (*cretov1.EventView, error) {
-	r, err := cretov1.NewEventServiceClient(f.Conn).GetEvent(ctx, &cretov1.GetEventRequest{Tenant: f.Tenant[:], Index: index, WithAddenda: withAddenda})
+	r, err := cretov1.NewEventServiceClient(f.Conn).GetEvent(ctx, &cretov1.GetEventRequest{Tenant: f.Tenant[:], Index: index, WithAddenda: withAddenda, WithMasked: true})
 	return r.GetEvent(), err
+}
+
+// MaskedCopy returns what a node gave in place of the addendum with a digest, or nil.
+func MaskedCopy(view *cretov1.EventView, digest nhi.Digest) []byte {
+	for _, m := range view.GetMaskedAddenda() {
+		if bytes.Equal(m.GetDigest(), digest[:]) {
+			return m.GetData()
+		}
+	}
+	return nil
 }

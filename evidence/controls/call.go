@@ -24,6 +24,7 @@ const (
 	argumentsShortened = "shortened"
 	argumentsInFile    = "in " + LongArgumentsFile
 	argumentsAbsent    = "erased or withheld"
+	argumentsMasked    = "masked and unproved"
 	argumentsPruned    = "removed by retention"
 )
 
@@ -40,6 +41,9 @@ func (d *deriver) completeCall(c *Call, e *control.Entry, ruleIDs []string, hasE
 	}
 	if arguments != nil {
 		d.addArguments(c, ruleIDs, arguments)
+	} else if e.Masked != nil {
+		c.ArgumentsState = argumentsMasked
+		d.addArguments(c, ruleIDs, e.Masked)
 	}
 	if d.newer != nil {
 		describeMerge(c, arguments)
@@ -84,7 +88,11 @@ func (d *deriver) addArguments(c *Call, ruleIDs []string, arguments []byte) {
 	case d.newer == nil:
 	case len(c.Arguments) > maxCellBytes:
 		fmt.Fprintf(d.newer.longArguments, "Request %d:\n%s\n\n", c.Request, c.Arguments)
-		c.Arguments, c.ArgumentsState = "", argumentsInFile
+		if c.Arguments = ""; c.ArgumentsState == argumentsMasked {
+			c.ArgumentsState += ", " + argumentsInFile
+		} else {
+			c.ArgumentsState = argumentsInFile
+		}
 	case isCommand:
 		c.Values = []Value{{Text: visibleLines(text)}}
 	default:

@@ -28,8 +28,14 @@ type Request struct {
 	WithoutNames, WithoutArguments bool
 }
 
+// Output receives a record file. Its first line changes once the record has a masked copy.
+type Output interface {
+	io.Writer
+	io.WriterAt
+}
+
 // Download writes a record file. It does not verify it.
-func Download(ctx context.Context, conn grpc.ClientConnInterface, r Request, w io.Writer) error {
+func Download(ctx context.Context, conn grpc.ClientConnInterface, r Request, w Output) error {
 	service := cretov1.NewControlServiceClient(conn)
 	stated, err := service.StateControlRecord(ctx, &cretov1.StateControlRecordRequest{Tenant: r.Tenant[:], FromTimeNs: r.From, ToTimeNs: r.To, MaxVersion: uint32(control.V2)})
 	if err != nil {
@@ -50,7 +56,7 @@ func Download(ctx context.Context, conn grpc.ClientConnInterface, r Request, w i
 	}
 	req := &cretov1.ReadControlRecordRequest{
 		Tenant: r.Tenant[:], StatementIndex: stated.GetIndex(), FromTimeNs: h.From, ToTimeNs: h.To,
-		WithoutNames: r.WithoutNames, WithoutArguments: r.WithoutArguments,
+		WithoutNames: r.WithoutNames, WithoutArguments: r.WithoutArguments, WithMasked: true,
 	}
 	named := make(map[nhi.ID]bool)
 	for {
@@ -68,7 +74,7 @@ func Download(ctx context.Context, conn grpc.ClientConnInterface, r Request, w i
 }
 
 // writePage leaves out the names that an earlier page had, because one may have changed since.
-func writePage(w io.Writer, frames []byte, named map[nhi.ID]bool) error {
+func writePage(w Output, frames []byte, named map[nhi.ID]bool) error {
 	var kept []byte
 	for r := bytes.NewReader(frames); r.Len() > 0; {
 		start := len(frames) - r.Len()
@@ -81,6 +87,11 @@ func writePage(w io.Writer, frames []byte, named map[nhi.ID]bool) error {
 				continue
 			}
 			named[name.ID] = true
+		}
+		if e, ok := frame.(*control.Entry); ok && e.Masked != nil {
+			if _, err := w.WriteAt([]byte(control.MagicV3), 0); err != nil {
+				return err
+			}
 		}
 		kept = append(kept, frames[start:len(frames)-r.Len()]...)
 	}

@@ -24,6 +24,7 @@ type Summary struct {
 	Approvals        *Table[Approval] `json:"approvals"`
 	Decisions        map[string]int   `json:"decisions"`
 	WithoutArguments int              `json:"without_arguments"` // requests whose arguments were erased or withheld
+	Masked           int              `json:"masked,omitempty"`  // requests with an unproved copy of their arguments
 	Pruned           int              `json:"pruned"`            // requests that retention has removed
 
 	Periods   *Table[Period] `json:"periods"`
@@ -208,6 +209,9 @@ func (c Call) brief(file string) string {
 	case n > maxLineText || c.ArgumentsState == argumentsShortened:
 		what = fmt.Sprintf("(too long for this line; it matches %s; see %s)", c.Rules, file)
 	}
+	if c.ArgumentsState == argumentsMasked {
+		what = "(" + argumentsMasked + ") " + what
+	}
 	if c.Operation != "tool.Bash" {
 		what = strings.TrimSuffix(c.Sentence+": "+what, ": ")
 	}
@@ -228,5 +232,7 @@ func (s *Summary) countArguments(c *Call) {
 		s.Pruned++
 	case argumentsAbsent:
 		s.WithoutArguments++
+	case argumentsMasked, argumentsMasked + ", " + argumentsInFile:
+		s.Masked++
 	}
 }

@@ -18,6 +18,8 @@ import (
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
 	"github.com/creto-systems/creto/oversight/control"
+	"github.com/creto-systems/creto/oversight/kind"
+	"github.com/creto-systems/creto/oversight/mask/mark"
 )
 
 // Kind is the kind of a record in a verification report.
@@ -26,6 +28,8 @@ const Kind verify.FileKind = "control-record"
 // filesUnchecked is a limit of a record file that is verified without its directory.
 const filesUnchecked = "the report and the CSV files beside this file: verify their directory, or compare their SHA-256"
 
+const maskedUnproved = "the masked arguments of calls with credentials (%d): the record withholds the originals, and anyone who holds it could change a copy"
+
 var chainNames = [control.ChainsV2]string{"earlier", "configuration", "requests", "states", "escapes"}
 
 // Verify verifies a record file and derives its report. create, which may be nil, returns a writer
@@ -33,7 +37,8 @@ var chainNames = [control.ChainsV2]string{"earlier", "configuration", "requests"
 func Verify(r io.Reader, t *verify.Trust, o verify.Options, create func(name string) io.Writer) (*verify.Report, *Summary, error) {
 	v := &verifier{input: bufio.NewReaderSize(r, 1<<16), trust: t, options: o, report: container.NewReport(Kind), create: create}
 	v.version = control.V1
-	if magic, _ := v.input.Peek(len(control.MagicV2)); string(magic) == control.MagicV2 {
+	magic, _ := v.input.Peek(len(control.MagicV2))
+	if v.mayMask = string(magic) == control.MagicV3; v.mayMask || string(magic) == control.MagicV2 {
 		v.version = control.V2
 	}
 	steps := []container.Step{{Name: verify.StepFile, Check: v.readHeader}, {Name: "statement", Check: v.checkStatement}}
@@ -58,6 +63,7 @@ type verifier struct {
 	create  func(name string) io.Writer
 
 	version   control.Version
+	mayMask   bool
 	header    *control.Header
 	statement control.Statement
 	selection control.Selection
@@ -100,7 +106,7 @@ func next[F control.Frame](v *verifier) (want F, err error) {
 
 func (v *verifier) readHeader() (_ string, err error) {
 	magic := make([]byte, len(control.Magic))
-	if _, err := io.ReadFull(v.input, magic); err != nil || string(magic) != v.version.Magic() {
+	if _, err := io.ReadFull(v.input, magic); err != nil || string(magic) != v.version.Magic() && !v.mayMask {
 		return "", malformed(errors.New("the file is not a control record"))
 	}
 	if v.header, err = next[*control.Header](v); err != nil {
@@ -194,6 +200,9 @@ func (v *verifier) checkChain(chain control.Chain) (string, error) {
 
 // checkEntry checks that an entry has exactly what the period needs, and passes it to the report.
 func (v *verifier) checkEntry(chain control.Chain, e *control.Entry) error {
+	if e.Masked != nil && !(v.mayMask && replacesArguments(e)) {
+		return errors.New("its masked copy replaces nothing")
+	}
 	if !v.selection.TakeFrom(chain, &e.Link) {
 		if len(e.Facts)+len(e.Payload)+len(e.Addenda) > 0 {
 			return errors.New("it is not part of the period")
@@ -228,6 +237,16 @@ func (v *verifier) checkEntry(chain control.Chain, e *control.Entry) error {
 	return container.Uninterpreted(v.derived.add(chain, e, facts))
 }
 
+// replacesArguments reports whether an entry's copy has a mask, and stands in for arguments that it lacks.
+func replacesArguments(e *control.Entry) bool {
+	ev, err := nhi.DecodeEvent(e.Payload)
+	if err != nil || ev.Kind != kind.Request {
+		return false
+	}
+	body, err := kind.DecodeRequestBody(ev.Body)
+	return err == nil && body.Action.Erasable() && addendum(e, body.Action.Arguments) == nil && mark.In(e.Masked)
+}
+
 func checkAddenda(e *control.Entry) error {
 	ev, err := nhi.DecodeEvent(e.Payload)
 	if err != nil {
@@ -244,6 +263,9 @@ func checkAddenda(e *control.Entry) error {
 func (v *verifier) finish() (string, error) {
 	if _, err := v.input.ReadByte(); !errors.Is(err, io.EOF) {
 		return "", errors.New("the file has more events than the ledger counted")
+	}
+	if s := v.derived.summary; s.Masked > 0 {
+		s.Limits = append(slices.Clip(s.Limits), fmt.Sprintf(maskedUnproved, s.Masked))
 	}
 	if err := v.derived.finish(); err != nil {
 		return "", err

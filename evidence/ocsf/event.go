@@ -37,6 +37,8 @@ type Entry struct {
 	Detail  []byte // of the outcome; empty like Payload
 	// Addenda, if set, supply the erasable arguments of a request as its action's parameters.
 	Addenda []nhi.Addendum
+	// Masked has, by digest, the copies of addenda that have credentials.
+	Masked map[nhi.Digest][]byte
 	// BodyType is the Go type of the kind's body. If it is nil, the body is left out.
 	BodyType reflect.Type
 	// View is Creto's own view of the entry. It must be a JSON object with the key "index".
@@ -205,7 +207,12 @@ func New(in Entry) (*Event, error) {
 	e.Unmapped.Body, _ = fields.Decode(body, in.BodyType).(object)
 	e.Unmapped.Detail, _ = fields.Detail(leaf, in.BodyType, in.Detail).(object)
 	e.Message = messageOf(leaf, e.Unmapped.Body, e.Unmapped.Detail)
-	addParameters(e.Unmapped.Body, in.Addenda)
+	for digest, masked := range in.Masked {
+		addParameters(e.Unmapped.Body, digest, masked)
+	}
+	for _, a := range in.Addenda {
+		addParameters(e.Unmapped.Body, nhi.AddendumDigest(a), a.Data)
+	}
 	var assigned []roles.Role
 	if set := new(ledger.RoleSetBody); leaf.Kind == ledger.KindRoleSet && canon.Unmarshal(body, set) == nil {
 		var activity enum
@@ -235,13 +242,9 @@ func New(in Entry) (*Event, error) {
 
 // addParameters gives an erasable action the parameters that a plain one would have. It leaves out
 // arguments that exceed the limits of plain parameters.
-func addParameters(body object, addenda []nhi.Addendum) {
-	action, _ := body["action"].(object)
-	for _, a := range addenda {
-		if digest := nhi.AddendumDigest(a); action["arguments"] != hex.EncodeToString(digest[:]) {
-			continue
-		}
-		if plain, err := oversight.PlainParameters(a.Data); err == nil {
+func addParameters(body object, digest nhi.Digest, arguments []byte) {
+	if action, _ := body["action"].(object); action["arguments"] == hex.EncodeToString(digest[:]) {
+		if plain, err := oversight.PlainParameters(arguments); err == nil {
 			action["parameters"] = json.RawMessage(plain)
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
 	approvalkind "github.com/creto-systems/creto/oversight/kind"
+	"github.com/creto-systems/creto/oversight/mask/mark"
 	"github.com/creto-systems/creto/sandbox/kind"
 	"github.com/creto-systems/creto/sandbox/runspec"
 )
@@ -40,7 +41,8 @@ type Action struct {
 	Time      string          `json:"time"`
 	Operation string          `json:"operation"`
 	Resource  string          `json:"resource"`
-	Arguments json.RawMessage `json:"arguments"` // null if they were erased or left out
+	Arguments json.RawMessage `json:"arguments"`                           // null if they were erased or left out
+	Masked    json.RawMessage `json:"unproved_masked_arguments,omitempty"` // if they have a credential
 	Decision  string          `json:"decision"`
 	Outcome   string          `json:"outcome"`
 	// Approval has the votes, if the action needed approval and the downloader could read them.
@@ -75,6 +77,10 @@ func readAction(e *event) (*Action, error) {
 		}
 		a.Arguments, e.Arguments = addendum.Data, &addendum
 	}
+	if e.Masked != nil && (a.Arguments != nil || !json.Valid(e.Masked) || !mark.In(e.Masked)) {
+		return nil, errors.New("the masked copy replaces nothing")
+	}
+	a.Masked = e.Masked
 	return a, nil
 }
 
@@ -128,6 +134,8 @@ func (a *Action) Subject() string {
 		Updates            json.RawMessage // of a push that git.push did not decide
 	}
 	switch delivery := a.deliverySubject(); {
+	case a.Masked != nil:
+		return "(masked, unproved) " + (&Action{Operation: a.Operation, Arguments: a.Masked}).Subject()
 	case a.Arguments == nil:
 		return "(arguments erased or left out)"
 	case delivery != "":

@@ -39,8 +39,10 @@ func (v *verifier) conclude() {
 		"the usage of resolved calls (%d): an administrator stated it")
 	doesNotProve(v.countActions(func(a *Action) bool { return a.Outcome == Unknown }),
 		"the outcome of actions without a report (%d): they may have happened")
-	doesNotProve(v.countActions(func(a *Action) bool { return a.Arguments == nil }),
+	doesNotProve(v.countActions(func(a *Action) bool { return a.Arguments == nil && a.Masked == nil }),
 		"what actions with absent arguments (%d) did, or whether the arguments were erased or left out")
+	doesNotProve(v.countActions(func(a *Action) bool { return a.Masked != nil }),
+		"what actions with masked arguments (%d) did: the file withholds the originals, and anyone who holds it could change a copy")
 	doesNotProve(v.countActions(func(a *Action) bool { return a.Decision != Allowed && a.Approval == nil }),
 		"who decided the requests without votes (%d): a download with the owner's login or by an auditor has them")
 	doesNotProve(v.countActions(hasVotes), "the voters' identity beyond each vote's assurance (requests: %d): see `creto approval evidence`")

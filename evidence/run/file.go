@@ -51,6 +51,8 @@ type Entry struct {
 	Detail    []byte        `cbor:"3,keyasint,omitempty"` // of the leaf's outcome
 	Arguments *nhi.Addendum `cbor:"4,keyasint,omitempty"` // of a request
 	Approval  Nested        `cbor:"5,keyasint,omitempty"` // a request's .creto-approval file
+	// Masked stands in for arguments that have credentials. Nothing proves it.
+	Masked []byte `cbor:"6,keyasint,omitempty"`
 }
 
 // Encode returns the evidence file.

@@ -10,12 +10,14 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/creto-systems/creto/evidence/container"
 	"github.com/creto-systems/creto/internal/ctxtime"
 	"github.com/creto-systems/creto/internal/paging"
 	"github.com/creto-systems/creto/ledger/verify"
 	meterkind "github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
+	approvalkind "github.com/creto-systems/creto/oversight/kind"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	"github.com/creto-systems/creto/sandbox/kind"
 )
@@ -154,7 +156,7 @@ func (s *scanner) add(view *cretov1.EventView) error {
 	}
 	if s.arguments > maxArguments {
 		if a, err := readAction(e); err == nil && a.Operation != kind.ActionPush && a.Operation != kind.ActionCommand && deliveryLabels[a.Operation] == "" {
-			e.addenda, e.Arguments = nil, nil
+			e.addenda, e.Arguments, e.Masked = nil, nil, nil
 		}
 	}
 	if err := s.record.add(e); err != nil {
@@ -165,7 +167,7 @@ func (s *scanner) add(view *cretov1.EventView) error {
 		s.omitted++
 		return nil
 	}
-	if e.Arguments != nil {
+	if s.arguments += len(e.Masked); e.Arguments != nil {
 		s.arguments += len(e.Arguments.Data)
 	}
 	s.events = append(s.events, e)
@@ -187,6 +189,9 @@ func decodeView(view *cretov1.EventView) (*event, error) {
 		return nil, err
 	}
 	e.body = signed.Body
+	if b, err := approvalkind.DecodeRequestBody(e.body); err == nil && e.Kind == approvalkind.Request {
+		e.Masked = container.MaskedCopy(view, b.Action.Arguments)
+	}
 	for _, a := range view.GetAddenda() {
 		addendum := nhi.Addendum{Data: a.GetData()}
 		copy(addendum.Salt[:], a.GetSalt())

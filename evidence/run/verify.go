@@ -17,6 +17,7 @@ import (
 	meterkind "github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
+	approvalkind "github.com/creto-systems/creto/oversight/kind"
 	"github.com/creto-systems/creto/sandbox/kind"
 )
 
@@ -150,7 +151,7 @@ func (v *verifier) checkEnd() (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if e.Kind != kind.RunEnd || e.Assurance != verify.AssuranceSystem || e.addenda != nil || e.Approval != nil {
+	if e.Kind != kind.RunEnd || e.Assurance != verify.AssuranceSystem || e.addenda != nil || e.Approval != nil || e.Masked != nil {
 		return "", fmt.Errorf("%s is not the closing leaf of a run", e)
 	}
 	if err := canon.Unmarshal(e.body, &v.end); err != nil {
@@ -190,6 +191,8 @@ func (v *verifier) checkLeaves(ctx context.Context) (string, error) {
 			return "", fmt.Errorf("%s follows the end of the run", e)
 		case entry.Arguments != nil && e.Arguments == nil:
 			return "", fmt.Errorf("the arguments of %s do not match their digest", e)
+		case e.Masked != nil && e.Kind != approvalkind.Request:
+			return "", fmt.Errorf("%s has a masked copy that replaces nothing", e)
 		case e.Approval != nil:
 			v.withVotes = append(v.withVotes, e)
 		}

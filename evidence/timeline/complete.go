@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/creto-systems/creto/access/names"
+	"github.com/creto-systems/creto/evidence/container"
 	meter "github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/oversight/display"
@@ -315,6 +316,7 @@ func (r *Reader) loadAddenda(ctx context.Context, a *action, limit int) error {
 		WithoutSignature: true,
 	})
 	a.omitted = int(res.GetEvent().GetOmittedAddenda()[uint32(slices.Index(a.Addenda, a.request.Action.Arguments))])
+	a.arguments = container.MaskedCopy(res.GetEvent(), a.request.Action.Arguments)
 	for _, item := range res.GetEvent().GetAddenda() {
 		addendum := nhi.Addendum{Data: item.GetData()}
 		copy(addendum.Salt[:], item.GetSalt())

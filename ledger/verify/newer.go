@@ -120,7 +120,7 @@ var (
 	// otherFormats are the current formats that other packages read.
 	otherFormats = []string{
 		"creto-approval/v1", "creto-backup/v1", "creto-call/v1", "creto-cost/v1", "creto-invoice/v1",
-		"creto-control/v1", "creto-control/v2", "creto-message-disclosure/v1", "creto-run/v1", "creto-sandbox/v1",
+		"creto-control/v1", "creto-control/v2", "creto-control/v3", "creto-message-disclosure/v1", "creto-run/v1", "creto-sandbox/v1",
 	}
 )
 

@@ -64,8 +64,8 @@ func (s *Service) DescribeApproval(ctx context.Context, req *cretov1.DescribeApp
 	}
 }
 
-// Detail returns a request with its texts and names. It has the checkpoint only if reader is the
-// request's agent.
+// Detail returns a request with its texts and names. It has the checkpoint and the credentials in the
+// arguments only if reader is the request's agent.
 func (s *State) Detail(request uint64, reader nhi.ID) (*cretov1.ApprovalDetail, error) {
 	a, ok := oversight.GetApproval(s.View, request)
 	if !ok {
@@ -73,7 +73,7 @@ func (s *State) Detail(request uint64, reader nhi.ID) (*cretov1.ApprovalDetail, 
 	}
 	d := s.summary(a)
 	d.Names, d.Reason = s.names, s.Reason(a)
-	s.addArguments(d, a)
+	s.addArguments(d, a, reader == a.Agent)
 	// Not Snapshot.Event, which would fetch an evicted signature.
 	if erased, err := s.snap.Erased(s.Tenant().Slot, a.ID); err != nil {
 		return nil, err
@@ -125,18 +125,6 @@ func (s *State) summary(a *oversight.Approval) *cretov1.ApprovalDetail {
 		d.ShortUrl = s.cfg.ConsoleURL + ShortPath(s.Tenant().ID, a.ID)
 	}
 	return d
-}
-
-func (s *State) addArguments(d *cretov1.ApprovalDetail, a *oversight.Approval) {
-	if !a.Action.Erasable() {
-		d.Action.Parameters, d.SuggestedParameters = string(a.Action.Parameters), string(a.Suggested)
-		return
-	}
-	arguments, ok := s.SaltedAddendum(a.ID, a.Action.Arguments)
-	if d.ArgumentsErased = !ok; ok {
-		d.Action.Parameters, d.ArgumentsSalt = string(arguments.Data), arguments.Salt[:]
-	}
-	d.SuggestedParameters = string(s.Addendum(a.Denial, a.SuggestedArguments))
 }
 
 func (s *State) addDelegation(d *cretov1.ApprovalDetail, a *oversight.Approval) {

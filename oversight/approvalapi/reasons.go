@@ -11,6 +11,7 @@ import (
 	"github.com/creto-systems/creto/nhi/authz"
 	"github.com/creto-systems/creto/oversight"
 	"github.com/creto-systems/creto/oversight/kind"
+	"github.com/creto-systems/creto/oversight/mask"
 	"github.com/creto-systems/creto/oversight/policy"
 	"github.com/creto-systems/creto/oversight/toolinput"
 )
@@ -23,15 +24,15 @@ const (
 // parsedTools are those whose input policies can see, whatever one call's input is.
 var parsedTools = strings.Fields("Bash PowerShell Monitor apply_patch Edit MultiEdit Write NotebookEdit Read Glob Grep LS view_image")
 
-// callOf returns a request's arguments, and what a list or an owner could allow of it.
+// callOf returns a request's exact arguments, and what a list or an owner could allow of it.
 func (s *State) callOf(a *oversight.Approval) (call policy.Call, arguments []byte) {
-	arguments, _, _ = s.either(a.Action.Parameters, a.ID, a.Action.Arguments) // Read returns the error
+	arguments = s.exactArguments(a.ID, &a.Action)
 	switch name, isTool := strings.CutPrefix(a.Action.Operation, "tool."); {
 	case strings.HasPrefix(a.Action.Operation, "mcp."):
 		call.Tool = a.Action.Operation
 	case isTool && a.Action.Erasable() && arguments != nil:
 		d := toolinput.Describe(&authz.Request{Action: a.Action.Operation, Arguments: &authz.Arguments{JSON: arguments}})
-		if d.Understood && len(d.Sets["commands"]) <= maxCommands {
+		if d.Understood && len(d.Sets["commands"]) <= maxCommands && !revealsCredential(d.Sets["commands"], arguments) {
 			call.Commands = d.Sets["commands"]
 		}
 		if !d.Understood && d.Sets != nil && len(d.Sets["commands"])+len(d.Sets["names"]) == 0 && !slices.Contains(parsedTools, name) {
@@ -39,6 +40,13 @@ func (s *State) callOf(a *oversight.Approval) (call policy.Call, arguments []byt
 		}
 	}
 	return call, arguments
+}
+
+// revealsCredential reports whether a command has a word that readers see masked, as `make --token X` does.
+func revealsCredential(commands []string, arguments []byte) bool {
+	c := mask.Arguments(arguments)
+	isHidden := func(word string) bool { return !bytes.Contains(c.Data, []byte(word)) }
+	return c.Credentials > 0 && slices.ContainsFunc(strings.Fields(strings.Join(commands, " ")), isHidden)
 }
 
 // Reason is why one rule matched a request.

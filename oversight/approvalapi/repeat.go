@@ -47,7 +47,7 @@ func (s *State) findRepeat(p *proposal, key nhi.Digest, supersedes uint64) (requ
 			continue
 		}
 		compared++
-		switch stored, erased, err := s.Arguments(request); {
+		switch stored, erased, err := s.storedArguments(request); {
 		case err != nil:
 			return 0, 0, err
 		case erased:

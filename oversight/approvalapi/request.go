@@ -15,6 +15,7 @@ import (
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/oversight/calltoken"
 	"github.com/creto-systems/creto/oversight/kind"
+	"github.com/creto-systems/creto/oversight/mask"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
@@ -160,6 +161,7 @@ func (r *requester) respond(s *State, request uint64) error {
 		}
 		claimed := kind.Claimed{Token: found.Token, StartBy: found.StartBy, ReportBy: found.ReportBy, Leases: found.Leases}
 		r.resp = &cretov1.RequestApprovalResponse{Allowed: true, Detail: s.summary(found), Claim: protoClaim(&claimed)}
+		r.resp.Detail.Credentials = uint32(mask.Arguments(r.proposal.arguments).Credentials)
 		return nil
 	}
 	detail, err := s.Detail(request, r.token.Agent)

@@ -65,15 +65,9 @@ func (s *State) RunRequests(run *sandbox.Info, newestFirst bool, limit int) iter
 	}
 }
 
-// DecodeArguments reads a request's arguments into v. It returns false if they were erased.
+// DecodeArguments reads a request's masked arguments into v. It returns false if they were erased.
 func (s *State) DecodeArguments(a *oversight.Approval, v any) bool {
-	return json.Unmarshal(s.RawArguments(a), v) == nil
-}
-
-// RawArguments returns a request's arguments, or nil if they were erased.
-func (s *State) RawArguments(a *oversight.Approval) []byte {
-	data, _, _ := s.either(a.Action.Parameters, a.ID, a.Action.Arguments) // Read returns the error
-	return data
+	return json.Unmarshal(s.Arguments(a.ID, &a.Action), v) == nil
 }
 
 // RunTask returns a run's run.task, or else the last of its first commands that is not git. It returns

@@ -64,6 +64,7 @@ func (s *State) addenda(index uint64, match func(nhi.Digest) bool) (out []nhi.Ad
 }
 
 // Addendum returns an addendum of an event, or nil if the digest is zero or the addendum was erased.
+// Use [State.Arguments] for an action's arguments.
 func (s *State) Addendum(index uint64, digest nhi.Digest) []byte {
 	a, _ := s.SaltedAddendum(index, digest)
 	return a.Data
@@ -80,8 +81,8 @@ func (s *State) SaltedAddendum(index uint64, digest nhi.Digest) (a nhi.Addendum,
 	return a, false
 }
 
-// Arguments returns the JSON object of a request's action, whether or not the action is erasable.
-func (s *State) Arguments(request uint64) (data []byte, erased bool, err error) {
+// storedArguments returns the exact JSON object of a request's action, whether or not it is erasable.
+func (s *State) storedArguments(request uint64) (data []byte, erased bool, err error) {
 	a, ok := oversight.GetApproval(s.View, request)
 	if !ok {
 		return nil, false, errNoRequest

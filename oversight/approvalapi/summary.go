@@ -10,6 +10,7 @@ import (
 	"github.com/creto-systems/creto/nhi/authz"
 	"github.com/creto-systems/creto/oversight"
 	"github.com/creto-systems/creto/oversight/display"
+	"github.com/creto-systems/creto/oversight/mask"
 	sandboxkind "github.com/creto-systems/creto/sandbox/kind"
 )
 
@@ -31,7 +32,7 @@ func (s *State) Totals(a *oversight.Approval) (totals []display.Total) {
 // Displayed returns a request with the names and declarations that its summary needs.
 func (s *State) Displayed(a *oversight.Approval) display.Request {
 	r := display.Request{Agent: s.Name(a.Agent), Operation: a.Action.Operation, Resource: a.Action.Resource, Rules: s.rules(a), Memory: s.memory(a)}
-	r.Parameters = s.RawArguments(a)
+	r.Parameters = s.Arguments(a.ID, &a.Action)
 	switch r.Operation {
 	case sandboxkind.ActionPush, sandboxkind.ActionPullRequest, sandboxkind.ActionCommand, sandboxkind.ActionTask, sandboxkind.ActionResult:
 		r.InRun = s.RunOf(a.ID) != 0
@@ -56,8 +57,10 @@ func (s *State) Name(id nhi.ID) string {
 	return text
 }
 
-// Reason returns the unverified reason that the agent gave for a request.
-func (s *State) Reason(a *oversight.Approval) string { return s.text(a.ID, a.Reasoning) }
+// Reason returns the unverified reason that the agent gave for a request, with masks.
+func (s *State) Reason(a *oversight.Approval) string {
+	return string(mask.Arguments([]byte(s.text(a.ID, a.Reasoning))).Data)
+}
 
 func (s *State) memory(a *oversight.Approval) (references []string) {
 	digest := a.Memory

@@ -33,6 +33,8 @@ type Entry struct {
 	Facts   []byte         `cbor:"2,keyasint,omitempty"`
 	Payload []byte         `cbor:"3,keyasint,omitempty"` // the encoded event
 	Addenda []nhi.Addendum `cbor:"4,keyasint,omitempty"` // a request's arguments and origin
+	// Masked stands in for arguments that have credentials. Nothing proves it. It needs MagicV3.
+	Masked []byte `cbor:"5,keyasint,omitempty"`
 }
 
 // Name is the name of an identity or an account. Nothing proves it.

@@ -12,6 +12,9 @@ const StatementKindV2 = "control.statement.v2"
 // MagicV2 starts a record file of version 2. It is as long as Magic.
 const MagicV2 = "creto-control/v2\n"
 
+// MagicV3 replaces MagicV2 in a record that has a masked copy, so that earlier verifiers ask for a newer one.
+const MagicV3 = "creto-control/v3\n"
+
 // The chains that version 2 adds. Their facts are a State and an Escape.
 const (
 	States   Chain = Chains + iota // where each agent is, and settings that Facts lacks

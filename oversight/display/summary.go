@@ -14,6 +14,7 @@ import (
 	"github.com/creto-systems/creto/meter/money"
 	"github.com/creto-systems/creto/oversight/amount"
 	"github.com/creto-systems/creto/oversight/kind"
+	"github.com/creto-systems/creto/oversight/mask/mark"
 	"github.com/creto-systems/creto/oversight/origin"
 )
 
@@ -301,6 +302,12 @@ func (s *Summary) warn(format string, args ...any) {
 
 // checkParameters warns of what the sentence may have left out and a reader could overlook.
 func (s *Summary) checkParameters(parameters []byte, members object) {
+	if mark.HasMask(parameters) {
+		s.warn("The call has a credential, shown as a mask such as %s. %s", mark.Mask(1), mark.Advice)
+	}
+	if mark.HasLiteral(parameters) {
+		s.warn(`The call has text that imitates a mask. It hides nothing, and Creto has labeled it "literal:".`)
+	}
 	classes := make(map[string]bool)
 	for _, m := range markers(validUTF8(string(parameters))) {
 		classes[m.class] = true

@@ -12,6 +12,7 @@ import (
 	"fmt"
 	"io"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/creto-systems/creto/oversight/toolcheck"
@@ -144,7 +145,7 @@ func (h *Hook) authorize(ctx context.Context, calls runningCalls, e *event, out 
 		err = calls.add(e, *execution)
 	}
 	if err == nil {
-		err = answer(out, e, execution)
+		err = answer(out, e, execution, client.showsMessage)
 	}
 	if err != nil {
 		calls.remove(e)
@@ -157,12 +158,16 @@ func (h *Hook) authorize(ctx context.Context, calls runningCalls, e *event, out 
 }
 
 // answer tells the client to ask its user, about an approver's arguments if there are any. Otherwise
-// it is silent.
-func answer(out io.Writer, e *event, execution *toolcheck.Execution) error {
+// it is silent, unless there is a warning and the client can show a message.
+func answer(out io.Writer, e *event, execution *toolcheck.Execution, showsMessage bool) error {
 	if execution.Prompt == "" {
-		return nil
+		if execution.Warning == "" || !showsMessage {
+			return nil
+		}
+		return json.NewEncoder(out).Encode(map[string]string{"systemMessage": execution.Warning})
 	}
-	output := map[string]any{"hookEventName": preToolUse, "permissionDecision": "ask", "permissionDecisionReason": execution.Prompt}
+	prompt := strings.TrimSpace(execution.Prompt + " " + execution.Warning)
+	output := map[string]any{"hookEventName": preToolUse, "permissionDecision": "ask", "permissionDecisionReason": prompt}
 	if arguments := execution.Edited; arguments != nil {
 		// A client may run the original call if it cannot use the new arguments.
 		if !e.hasObjectInput() || hasCommand(e.Input) && !hasCommand(arguments) {

@@ -1,6 +1,7 @@
 package replay
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"fmt"
@@ -188,7 +189,7 @@ func (l *clusterLookup) list(f *cretov1.EventFilter, newestFirst bool) iter.Seq2
 	f.ToIndex = cmp.Or(f.GetToIndex(), l.tenant.GetRead().GetTreeSize())
 	req := &cretov1.ListEventsRequest{
 		Tenant: l.tenant.GetTenant(), Filter: f, PageSize: pageSize, NewestFirst: newestFirst,
-		WithPayload: true, WithoutSignatures: true, WithAddenda: f.GetKind() == kind.Request,
+		WithPayload: true, WithoutSignatures: true, WithAddenda: f.GetKind() == kind.Request, Unmasked: true,
 	}
 	return func(yield func(*entry, error) bool) {
 		for v, err := range paging.Items(l.ctx, l.events.ListEvents, req, (*cretov1.ListEventsResponse).GetEvents) {
@@ -217,6 +218,7 @@ func (l *clusterLookup) read(v *cretov1.EventView) (*entry, error) {
 	if digest == (nhi.Digest{}) || v.GetAddendaState() != "present" {
 		return e, nil
 	}
+	e.masked = slices.ContainsFunc(v.GetMaskedAddenda(), func(m *cretov1.MaskedAddendum) bool { return bytes.Equal(m.GetDigest(), digest[:]) })
 	for _, p := range v.GetAddenda() {
 		a := nhi.Addendum{Data: p.GetData()}
 		if copy(a.Salt[:], p.GetSalt()); nhi.AddendumDigest(a) == digest {

@@ -43,19 +43,23 @@ type argumentsRecord struct {
 // ErrArguments means that an arguments file is damaged or belongs to another export.
 var ErrArguments = errors.New("invalid arguments file")
 
-// WriteArguments writes the arguments of an export's requests that have not been erased.
-func WriteArguments(ctx context.Context, c policy.Cluster, h *verify.CompletenessHeader, w io.Writer) error {
+// WriteArguments writes the arguments of an export's requests that have not been erased. Only a tenant
+// admin gets those with credentials, and withheld counts them for anybody else.
+func WriteArguments(ctx context.Context, c policy.Cluster, h *verify.CompletenessHeader, w io.Writer) (withheld int, err error) {
 	l, err := openCluster(ctx, c)
 	if err != nil {
-		return err
+		return 0, err
 	}
 	out := json.NewEncoder(w)
 	out.SetEscapeHTML(false)
 	if err := out.Encode(argumentsHeader{ArgumentsFormat, c.Tenant.String(), l.tenant.GetZone()}); err != nil || h.B == 0 {
-		return err
+		return 0, err
 	}
 	for e, err := range l.list(&cretov1.EventFilter{Kind: kind.Request, FromIndex: h.A, ToIndex: h.B}, false) {
-		if err == nil && e.arguments != nil && e.Time >= h.From && e.Time < h.To {
+		inPeriod := err == nil && e.Time >= h.From && e.Time < h.To
+		if inPeriod && e.masked {
+			withheld++
+		} else if inPeriod && e.arguments != nil {
 			record := argumentsRecord{Index: e.Index, Salt: hex.EncodeToString(e.salt[:]), Arguments: e.arguments}
 			if e.references.Data != nil {
 				record.References = string(e.references.Data)
@@ -64,10 +68,10 @@ func WriteArguments(ctx context.Context, c policy.Cluster, h *verify.Completenes
 			err = out.Encode(record)
 		}
 		if err != nil {
-			return err
+			return 0, err
 		}
 	}
-	return nil
+	return withheld, nil
 }
 
 // argumentsReader reads an arguments file along with its export.

@@ -41,6 +41,7 @@ type entry struct {
 	*verify.Leaf
 	body              []byte       // nil if the payload is missing
 	detail, arguments []byte       // nil if the source lacks them
+	masked            bool         // the arguments have a credential, and the caller is no tenant admin
 	salt              [16]byte     // of the arguments
 	references        nhi.Addendum // says where a tool call runs; empty if the source lacks it
 }

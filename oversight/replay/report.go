@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/oversight/mask"
 	"github.com/creto-systems/creto/oversight/policy"
 	"github.com/creto-systems/creto/oversight/toolinput"
 )
@@ -196,7 +197,7 @@ func (c *call) summary() string {
 	for _, name := range []string{"command", "file_path", "url", "model"} {
 		value, _ := c.req.Lookup(name)
 		if text, ok := value.(string); ok {
-			return fmt.Sprintf("%s %.120s", c.req.Action, strings.Join(strings.Fields(text), " "))
+			return fmt.Sprintf("%s %.120s", c.req.Action, strings.Join(strings.Fields(mask.Value(name, text)), " "))
 		}
 	}
 	return c.req.Action + " " + c.req.Resource

@@ -105,6 +105,8 @@ type Execution struct {
 	State string `json:"state,omitempty"`
 	// Token is the call token, which proves the permission to the tool's server.
 	Token string `json:"-"`
+	// Warning, if set, is for the agent's owner.
+	Warning string `json:"-"`
 }
 
 // attempt is one run of Authorize.
@@ -275,6 +277,7 @@ func (a *attempt) request(ctx context.Context, supersedes uint64) (*cretov1.Appr
 		ExecutionId: rand.Text(), CallId: a.ID, Conversation: a.Conversation, WithCallToken: a.WithToken, SeparateAudience: a.SeparateAudience,
 		Memory: a.References,
 	})
+	a.Warning = credentialWarning(resp.GetDetail())
 	switch {
 	case err != nil:
 		if creto.Unavailable(err) || ctx.Err() != nil { // a request may exist, although the response was lost

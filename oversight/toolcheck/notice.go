@@ -29,7 +29,15 @@ func notice(d *cretov1.ApprovalDetail) string {
 	if d.GetOutcome() == "approved" {
 		what = "its hold to end at " + holdEnd(d)
 	}
-	return fmt.Sprintf("Approval request %d (%s) waits for %s.%s", d.GetApproval().GetRequestId(), d.GetApproval().GetOperation(), what, link(d))
+	text := fmt.Sprintf("Approval request %d (%s) waits for %s.%s", d.GetApproval().GetRequestId(), d.GetApproval().GetOperation(), what, link(d))
+	return strings.TrimSuffix(text+"\n"+credentialWarning(d), "\n")
+}
+
+func credentialWarning(d *cretov1.ApprovalDetail) string {
+	if d.GetCredentials() == 0 {
+		return ""
+	}
+	return "This call has a credential. Creto masks it for readers, but the model has seen it, so replace it."
 }
 
 func holdEnd(d *cretov1.ApprovalDetail) string {

@@ -131,7 +131,7 @@ func (r *reader) mergeWarning(p *cretov1.Run, run *sandbox.Info) string {
 			}
 			operation := a.Action.Operation
 			if operation == kind.ActionTask || operation == kind.ActionPullRequest {
-				latest.Add(a.ID, operation, r.RawArguments(a))
+				latest.Add(a.ID, operation, r.Arguments(a.ID, &a.Action))
 			}
 		}
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/oversight/kind"
+	"github.com/creto-systems/creto/oversight/mask/mark"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
@@ -17,6 +18,9 @@ var ErrArgumentsErased = errors.New("its arguments were erased, so it cannot be 
 // ApprovalArguments returns the JSON object that a request's action runs with, or nil if it was
 // erased. Erasable arguments are checked against the request's action digest, and a difference is a
 // *MismatchError. Only [CheckApproval] verifies that the agent signed that digest.
+//
+// If the detail's ArgumentsMasked is set, the object is the node's copy with masks in place of credentials,
+// and nothing can check it.
 func ApprovalArguments(d *cretov1.ApprovalDetail) (json.RawMessage, error) {
 	p := d.GetApproval()
 	if len(p.GetArgumentsDigest()) == 0 {
@@ -36,7 +40,7 @@ func ApprovalArguments(d *cretov1.ApprovalDetail) (json.RawMessage, error) {
 		return nil, nil
 	}
 	copy(addendum.Salt[:], d.GetArgumentsSalt())
-	if nhi.AddendumDigest(addendum) != action.Arguments {
+	if isCopy := d.GetArgumentsMasked() && mark.In(addendum.Data); !isCopy && nhi.AddendumDigest(addendum) != action.Arguments {
 		return nil, differs(p.GetRequestId(), "parameters", errors.New("the arguments do not match their digest"))
 	}
 	// In any other form, such as with a repeated name, the approver and the tool could read different values.

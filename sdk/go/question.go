@@ -35,7 +35,8 @@ type Question struct {
 	RequestDigest nhi.Digest // of Statement: nothing but exactly this can be approved by a vote that names it
 
 	// Arguments is the JSON object that the action runs with: its parameters, or its erasable
-	// arguments after a check against the signed digest. It is nil if they were erased.
+	// arguments after a check against the signed digest. It is nil if they were erased. If
+	// Detail.ArgumentsMasked is set, erasable arguments are an unchecked copy with masks.
 	Arguments json.RawMessage
 
 	// Node is the node that signed the event for the agent's token. It is zero if the agent signed

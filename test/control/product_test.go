@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -195,10 +197,12 @@ type record struct {
 
 // record downloads and verifies the record of [from, to).
 func (p *product) record(from, to int64) record {
-	var file bytes.Buffer
-	must(0, controls.Download(p.T.Context(), p.conn, controls.Request{Tenant: p.Tenant, From: from, To: to}, &file))
+	file := must(os.Create(filepath.Join(p.T.TempDir(), controls.RecordFile)))
+	defer file.Close()
+	must(0, controls.Download(p.T.Context(), p.conn, controls.Request{Tenant: p.Tenant, From: from, To: to}, file))
+	must(file.Seek(0, io.SeekStart))
 	files := map[string]*strings.Builder{}
-	_, summary, err := controls.Verify(&file, p.Trust(), verify.Options{}, func(name string) io.Writer {
+	_, summary, err := controls.Verify(file, p.Trust(), verify.Options{}, func(name string) io.Writer {
 		files[name] = new(strings.Builder)
 		return files[name]
 	})

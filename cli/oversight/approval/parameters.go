@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/creto-systems/creto/oversight/mask"
 	"github.com/creto-systems/creto/access/names"
 	"github.com/creto-systems/creto/cli/cmdenv"
 	"github.com/creto-systems/creto/cli/exit"
@@ -36,10 +37,20 @@ func (v *approvalView) setArguments(d *cretov1.ApprovalDetail) error {
 	if err != nil {
 		return mismatchFailure(err)
 	}
-	if v.ArgumentsErased = arguments == nil; !v.ArgumentsErased {
-		v.Parameters = arguments
+	switch v.ArgumentsErased = arguments == nil; {
+	case d.GetArgumentsMasked():
+		v.Parameters, v.ArgumentsMasked, v.unchecked = arguments, true, true
+	case !v.ArgumentsErased:
+		v.setExactParameters(arguments)
 	}
 	return nil
+}
+
+// setExactParameters masks what a node gives unmasked: plain parameters, and the arguments of the caller's
+// own agent, whose token a login has.
+func (v *approvalView) setExactParameters(exact []byte) {
+	masked := mask.Arguments(exact)
+	v.Parameters, v.ArgumentsMasked = masked.Data, masked.Changed
 }
 
 // mismatchFailure gives a *creto.MismatchError, or a request from a newer release, its exit code and

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/evidence/container"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/oversight/display"
 	"github.com/creto-systems/creto/oversight/kind"
@@ -60,6 +61,9 @@ func matchReasons(ev *cretov1.EventView, request uint64, signed nhi.Digest) (rea
 		if copy(ad.Salt[:], p.GetSalt()) == len(p.GetSalt()) && nhi.AddendumDigest(ad) == signed {
 			return reasons{cmdenv.Printable(ad.Data), "present"}, nil
 		}
+	}
+	if masked := container.MaskedCopy(ev, signed); masked != nil {
+		return reasons{cmdenv.Printable(masked), "masked"}, nil
 	}
 	if len(ev.GetAddenda()) > 0 {
 		return reasons{}, mismatchFailure(&creto.MismatchError{Request: request, Field: "reasons"})

@@ -61,7 +61,8 @@ type approvalView struct {
 	// Parameters has the erasable arguments of a request with ArgumentsDigest, or null if they were erased.
 	ArgumentsDigest string `json:"arguments_digest,omitempty" table:"-"`
 	ArgumentsErased bool   `json:"arguments_erased,omitempty" table:"-"`
-	Allowed         bool   `json:"allowed,omitempty" table:"-"` // by policy, without approval
+	ArgumentsMasked bool   `json:"arguments_masked,omitempty" table:"-"` // Parameters is a copy with masks
+	Allowed         bool   `json:"allowed,omitempty" table:"-"`          // by policy, without approval
 
 	Owner    string `json:"owner,omitempty" table:"-"`    // set if policy left the action to the agent's owner
 	Prompted bool   `json:"prompted,omitempty" table:"-"` // the client reported that it asks the owner
@@ -75,6 +76,8 @@ type approvalView struct {
 	Reserves []string `json:"-" table:"-"` // each reservation, with the account that pays
 
 	Summary display.Summary `json:"-" table:"-"`
+
+	unchecked bool // the node has masked Parameters
 }
 
 func (v approvalView) QuietID() string { return v.Request.String() }
@@ -99,7 +102,7 @@ func approvalOf(p *cretov1.Approval) approvalView {
 		v.Chains = []string{}
 	}
 	if v.ArgumentsDigest == "" && json.Valid(p.GetParameters()) {
-		v.Parameters = p.GetParameters()
+		v.setExactParameters(p.GetParameters())
 	} else {
 		v.Parameters = json.RawMessage("null")
 	}
@@ -235,6 +238,9 @@ func approvalText(v approvalView, label labeler) string {
 		line("parameters", "(erased)")
 	} else {
 		parameters("parameters", v.Parameters)
+	}
+	if v.unchecked {
+		line("", "This is the node's masked copy, which the agent's signature does not cover.")
 	}
 	line("where", "%s", v.Summary.Where)
 	for _, s := range v.Summary.Notes {

@@ -148,8 +148,10 @@ func (p *page) addEvent(entry *control.Entry, content control.Content) error {
 	if err != nil {
 		return err
 	}
-	if a, ok := p.state.SaltedAddendum(content.Index, body.Action.Arguments); ok {
-		entry.Addenda = append(entry.Addenda, a)
+	if exact, masked := p.state.ProvableArguments(content.Index, &body.Action); exact != nil {
+		entry.Addenda = append(entry.Addenda, *exact)
+	} else if p.req.GetWithMasked() {
+		entry.Masked = masked
 	}
 	// Other references can be anything that the agent read, and the report does not show them.
 	if a, ok := p.state.SaltedAddendum(content.Index, body.Memory); ok && origin.NamesClient(a.Data) {

@@ -56,6 +56,7 @@ def check(report: Report, data: bytes, trust: Trust, asked: Asked, *, any_member
                 digest = hashlib.sha256(b"creto/addendum/v1\0" + addendum.salt + addendum.data).digest()
                 require(digest in entry.leaf.addenda and digest not in entry.texts, f"a text of {entry} does not match its digest")
                 entry.texts[digest] = addendum.data
+            approval_texts.take_masked(entry, item)
         approval_texts.check_texts(request)
     with step("identities", "everyone who acts has a registration"):
         approval_texts.check_identities(request)
@@ -64,7 +65,7 @@ def check(report: Report, data: bytes, trust: Trust, asked: Asked, *, any_member
         approval_texts.require_canonical(request.action.parameters, request.entry)
     gone, call, votes = "", None, []
     if request.action.arguments:
-        with step("arguments", "the arguments match their digest, or were erased"):
+        with step("arguments", "the arguments match their digest, or were erased, or are masked and unproved"):
             gone = approval_texts.check_arguments(request)
     if file.proposal:
         with step("proposal", "the gateway recorded a model call that proposed the action"):
@@ -169,6 +170,8 @@ def _summarize(report: Report, request: Request, votes: list[Vote], outcome: str
     shown = {"operation": action.operation, "resource": action.resource, "parameters": parameters, "digest": request.action_digest.hex()}
     shown |= {"run": action.run} if action.run else {}
     shown |= {"arguments_missing": gone} if gone else {}
+    masked = entry.masked.get(action.arguments, b"")
+    shown |= {"unproved_masked_parameters": json.loads(masked, parse_int=_number, parse_float=_number)} if masked else {}
     shown |= {"arguments_digest": action.arguments.hex()} if action.arguments else {}
     cast = [
         {
@@ -198,9 +201,10 @@ def _summarize(report: Report, request: Request, votes: list[Vote], outcome: str
         "votes": listed,
     }
     report.summary = {key: value for key, value in summary.items() if value}
+    missing = f"(masked, unproved) {masked.decode(errors='replace')}" if masked else gone
     report.facts = [
         ("action", f"{action.operation} on {action.resource}"),
-        ("parameters", gone if request.parameters is None else request.parameters.decode(errors="replace")),
+        ("parameters", missing if request.parameters is None else request.parameters.decode(errors="replace")),
         ("requester", " > ".join(_name(people[who]) for who in request.delegation)),
         *([("decided by", _DECIDERS[decided_by])] if decided_by else []),
         ("outcome", f"{outcome}; a policy change voided the request" if voided else outcome),
@@ -227,6 +231,7 @@ def _summarize(report: Report, request: Request, votes: list[Vote], outcome: str
         "that members whom the request does not list could vote: no digest covers that": request.file.any_member and not request.of("team.set"),
         "that the owner saw or accepted the client's prompt": decided_by == "owner_prompt",
         "what the arguments were, or that they met a standing grant's conditions": gone,
+        "the masked copies: the file withholds the originals, and anyone who holds it could change a copy": any(e.masked for e in request.entries),
         "why a step ended early: the delivery report was pruned": request.of("system.pruned"),
         "that the action ran only once: the cluster was restored after the request": request.of("system.tenant.restored"),
         "that joined identities are different people: the file has an identity.join": request.of("identity.join"),

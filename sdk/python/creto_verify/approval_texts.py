@@ -7,7 +7,7 @@ from typing import Any
 
 from .approval_request import Request
 from .evidence import Entry, Mismatch, require
-from .text import id_text
+from .text import has_mask, id_text
 
 _ARGUMENTS_CLASS = 4
 
@@ -73,12 +73,27 @@ def _explain(request: Request, entry: Entry, *, with_request: bool = False) -> s
     return "erased" if found else "lost" if restores else ""
 
 
+def take_masked(entry: Entry, item: Any) -> None:
+    """Fill in entry.masked. Each copy must have a mask, and replace an addendum that the entry lacks."""
+    arguments = reason = b""
+    if entry.kind == "approval.request":
+        arguments, reason = entry.body.action.arguments, entry.body.reason
+    elif entry.kind == "approval.decide":
+        arguments = entry.body.arguments
+    for digest, copy in ((arguments, item.masked_arguments), (reason, item.masked_reason)):
+        if copy:
+            require(digest and digest not in entry.texts and has_mask(copy), f"{entry} has a masked copy that replaces nothing")
+            entry.masked[digest] = copy
+    if item.masked_arguments:
+        require_canonical(item.masked_arguments, entry)
+
+
 def check_texts(request: Request) -> None:
     """Step texts, for the addenda that are missing."""
     kinds = ("approval.request", "budget.request", "approval.vote", "approval.decide", "approval.comment", "approval.review", "workload.job")
     for e in request.of(*kinds):
         for name in ("reason", "memory", "text", "claims"):
-            if (digest := getattr(e.body, name, b"")) and digest not in e.texts:
+            if (digest := getattr(e.body, name, b"")) and digest not in e.texts and digest not in e.masked:
                 covered = e.kind in ("approval.request", "approval.comment") or (e.kind == "approval.decide" and e.body.arguments)
                 require(_explain(request, e, with_request=bool(covered)), f"a text of {e} is missing, and no erasure covers it")
 
@@ -112,14 +127,16 @@ def _has_more_than_name(addendum: bytes) -> bool:
 def check_arguments(request: Request) -> str:
     """Step arguments. It sets request.parameters, and returns why they are missing, if they are."""
     request.parameters = request.entry.texts.get(request.action.arguments)
-    if request.parameters is None:
+    masked = request.action.arguments in request.entry.masked
+    if request.parameters is None and not masked:
         gone = _explain(request, request.entry, with_request=True)
         require(gone, "the arguments are missing, and no erasure covers them")
         return gone
-    require_canonical(request.parameters, request.entry)
+    if request.parameters is not None:
+        require_canonical(request.parameters, request.entry)
     for e in request.of("approval.decide"):
         if e.body.arguments in e.texts:
             require_canonical(e.texts[e.body.arguments], e)
-        elif e.body.arguments:
+        elif e.body.arguments and e.body.arguments not in e.masked:
             require(_explain(request, e, with_request=True), f"the suggested arguments of {e} are missing, and no erasure covers them")
-    return ""
+    return "masked" if masked else ""

@@ -40,7 +40,7 @@ LAYOUTS = {
     "approval file": """1 request:uint 2 chains:[asked] 3? rules:[text] 4 entries:[entry]
         5? proposal:bytes 6? owner:id 7? any_member:bool 8? provider_data:bool 9? level7:bool""",
     "asked": "1 name:text 2 steps:[[id]]",
-    "entry": "1 proof:bytes 2? payload:bytes 3? detail:bytes 4? addenda:[addendum]",
+    "entry": "1 proof:bytes 2? payload:bytes 3? detail:bytes 4? addenda:[addendum] 5? masked_arguments:bytes 6? masked_reason:bytes",
     "addendum": "1 salt:id 2 data:bytes",
     "identity.register": "1 id:id 2 type:identity_type 3 suite:uint 4 key:bytes 5 possession:bytes",
     "identity.join": "1 human:id 2 other:id 3? different:bool",

@@ -10,7 +10,7 @@ from typing import Any, BinaryIO
 from . import bodies, cbor, events
 from .asked import Asked
 from .bodies import Record
-from .control_format import BY_MAGIC, FRAMES, V1, V2, Version, decode
+from .control_format import BY_MAGIC, FRAMES, MAGIC_V3, V1, V2, Version, decode
 from .control_table import (
     ABSENT,
     APPROVALS,
@@ -18,6 +18,7 @@ from .control_table import (
     COLUMNS_V2,
     ESCAPES,
     LONG_ARGUMENTS,
+    MASKED,
     PRUNED,
     ApprovalsTable,
     EscapesTable,
@@ -32,7 +33,7 @@ from .evidence import Entry, Mismatch, Prover, require
 from .page import CONTROL_RECORD, file_hash
 from .prooffile import parse_container
 from .report import Report
-from .text import id_text
+from .text import has_mask, id_text
 from .trust import Trust
 
 MAGIC = V1.magic
@@ -73,6 +74,14 @@ def _addendum_digest(addendum: Record) -> bytes:
     return hashlib.sha256(b"creto/addendum/v1\0" + addendum.salt + addendum.data).digest()
 
 
+def _replaces_arguments(entry: Record) -> bool:
+    """Report whether an entry's copy has a mask, and stands in for arguments that it lacks."""
+    if not entry.event or (event := events.parse_event(entry.event)).kind != _REQUEST:
+        return False
+    digest = bodies.read(event.body, _REQUEST).action.arguments
+    return bool(digest) and digest not in map(_addendum_digest, entry.addenda) and has_mask(entry.masked)
+
+
 class _Verifier(Prover):
     """One verification of a record file."""
 
@@ -83,6 +92,7 @@ class _Verifier(Prover):
         self.table = ApprovalsTable(self.names, COLUMNS_V2 if version is V2 else COLUMNS)
         self.escapes = EscapesTable(self.names)
         self.long_arguments = LongArguments()
+        self.may_mask = False
         self.has_rename = False  # whether an R frame waits for its entry
         self.header = self.statement = Record()
         self.first = self.last = 0  # of the requests that opened in the period so far
@@ -197,6 +207,7 @@ class _Verifier(Prover):
 
     def _check_entry(self, chain: str, entry: Record) -> None:
         link = entry.link
+        require(not entry.masked or (self.may_mask and _replaces_arguments(entry)), "its masked copy replaces nothing")
         if not self._select(chain, link):
             require(not (entry.facts or entry.event or entry.addenda), "it is not part of the period")
             return
@@ -247,7 +258,7 @@ class _Verifier(Prover):
         body = bodies.read(event.body, _REQUEST)
         if self.version is V1:
             return event_cells(body, addenda)
-        return self.long_arguments.take(link.request, event_cells(body, addenda, whole=True))
+        return self.long_arguments.take(link.request, event_cells(body, addenda, whole=True, masked=entry.masked))
 
     def _add_unknown(self, begin: int, end: int, cause: str) -> None:
         self.gaps += 1
@@ -290,6 +301,7 @@ class _Verifier(Prover):
         report, table, warnings = self.report, self.table, self.warnings
         argument_states = table.argument_states + self.escapes.argument_states
         decisions, absent, pruned = table.decisions, argument_states[ABSENT], argument_states[PRUNED]
+        masked = sum(count for state, count in argument_states.items() if state.startswith(MASKED))
         digests, unchecked = self._digests(), self.version.unchecked_files
         if pruned:
             warnings.append(f"the arguments of {pruned} of the requests, whose events retention has removed")
@@ -309,6 +321,7 @@ class _Verifier(Prover):
             "approvals": {"rows": decisions.total()},
             "decisions": dict(decisions),
             "without_arguments": absent,
+            **({"masked": masked} if masked else {}),
             "pruned": pruned,
             "gaps": {"rows": gaps},
             "files": digests,
@@ -352,6 +365,9 @@ class _Verifier(Prover):
                 report.summary["approved_without_starter"] = count
                 text = f"approved requests of a workload whose starter was not identified, and may be the approver: {count}"
                 report.facts.insert(-1, ("starters", text))
+        if masked:
+            why = "the record withholds the originals, and anyone who holds it could change a copy"
+            report.not_proved.append(f"the masked arguments of calls with credentials ({masked}): {why}")
         if report.test:
             report.not_proved.append("real time: this is a test ledger whose clock can be moved")
 
@@ -359,8 +375,10 @@ class _Verifier(Prover):
 def check(report: Report, file: BinaryIO, trust: Trust, asked: Asked) -> None:
     """Run every step on a file that starts with one of MAGICS. Raises StepError."""
     file.seek(0)
-    version = BY_MAGIC[file.read(len(MAGIC))]
+    magic = file.read(len(MAGIC))
+    version = BY_MAGIC[magic]
     verifier = _Verifier(report, file, trust, asked, version)
+    verifier.may_mask = magic == MAGIC_V3
     with verifier.step("file"):
         verifier.header = header = verifier.read_frame(b"H")
         asked.check_period(header.begin, header.end)

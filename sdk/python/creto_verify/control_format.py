@@ -33,13 +33,14 @@ V2 = Version(
     chains=(*V1.chains, "states", "escapes"),
     unchecked_files=(*V1.unchecked_files, "outside.csv", "rules.csv", "policies.txt", "two-admins.csv", "exceptions.csv"),
 )
-BY_MAGIC = {version.magic: version for version in (V1, V2)}
+MAGIC_V3 = b"creto-control/v3\n"  # version 2 with masked copies of arguments
+BY_MAGIC = {V1.magic: V1, V2.magic: V2, MAGIC_V3: V2}
 
 FRAMES = {b"H": "header", b"S": "head", b"E": "entry", b"N": "name", b"R": "rename"}
 _LAYOUTS = {
     "header": "1 begin:int 2 end:int 3 proof:bytes 4 statement:bytes",
     "head": "1 count:uint 2 hash:digest",
-    "entry": "1 link:link 2? facts:bytes 3? event:bytes 4? addenda:[addendum]",
+    "entry": "1 link:link 2? facts:bytes 3? event:bytes 4? addenda:[addendum] 5? masked:bytes",
     "link": "1 index:uint 2 time:int 3 kind:text 4? request:uint 5 facts:digest",
     "statement": """1 heads:[head] 2? counted_from:int 3? pruned_before:int 4? partial:bool
         5? escapes_from:int 6? states_from:int""",

@@ -31,6 +31,7 @@ ESCAPES = "escapes.csv"
 LONG_ARGUMENTS = "long-arguments.txt"
 ABSENT, PRUNED = "erased or withheld", "removed by retention"
 MAX_WAITING_ROWS = 1000
+MASKED = "masked and unproved"
 MAX_ARGUMENTS = 4000  # characters; version 1 cuts longer ones
 MAX_CELL_BYTES = 32_000  # version 2 moves longer arguments to a file
 MAX_NAMES = 2_000_000
@@ -87,10 +88,10 @@ def _origin_cells(addendum: bytes) -> Row:
     return cells
 
 
-def event_cells(body: Record, addenda: dict[bytes, bytes], whole: bool = False) -> Row:
+def event_cells(body: Record, addenda: dict[bytes, bytes], whole: bool = False, masked: bytes = b"") -> Row:
     """Return the cells that come from an approval.request. Unless whole, it cuts long arguments."""
     action, cells = body.action, _origin_cells(addenda.get(body.memory, b""))
-    arguments = addenda.get(action.arguments) if action.arguments else action.parameters
+    arguments = addenda.get(action.arguments, masked or None) if action.arguments else action.parameters
     if arguments is None:
         return cells | {"arguments_state": ABSENT}
     members = _parse_json(arguments) if action.operation == "tool.Bash" else None
@@ -98,7 +99,7 @@ def event_cells(body: Record, addenda: dict[bytes, bytes], whole: bool = False) 
     text = command if isinstance(command, str) else _text(arguments)
     if not whole and len(text) > MAX_ARGUMENTS:
         return cells | {"arguments": visible(text[:MAX_ARGUMENTS]), "arguments_state": "shortened"}
-    return cells | {"arguments": visible(text), "arguments_state": "included"}
+    return cells | {"arguments": visible(text), "arguments_state": MASKED if masked else "included"}
 
 
 class Names(dict[bytes, str]):
@@ -140,7 +141,8 @@ class LongArguments:
         if len(arguments) <= MAX_CELL_BYTES:
             return cells
         self.digest.update(b"Request %d:\n%b\n\n" % (request, arguments))
-        return cells | {"arguments": "", "arguments_state": f"in {LONG_ARGUMENTS}"}
+        label = f"{MASKED}, " if cells["arguments_state"] == MASKED else ""
+        return cells | {"arguments": "", "arguments_state": f"{label}in {LONG_ARGUMENTS}"}
 
 
 class _Table:

@@ -44,6 +44,7 @@ class Entry:
     body: Any = None
     detail: Any = None
     texts: dict[bytes, bytes] = field(default_factory=dict)
+    masked: dict[bytes, bytes] = field(default_factory=dict)  # unproved copies of addenda with credentials
     used: bool = False
 
     def __post_init__(self) -> None:

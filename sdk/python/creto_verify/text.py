@@ -64,3 +64,8 @@ def parse_hex(text: str, size: int) -> bytes:
     if len(text) != 2 * size or any(c not in "0123456789abcdef" for c in text):
         raise DecodeError(f"{text[:80]!r} is not {2 * size} hex digits")
     return bytes.fromhex(text)
+
+
+def has_mask(copy: bytes) -> bool:
+    """Report whether a masked copy differs from its original."""
+    return b"[masked-" in copy or b"[literal:" in copy
