@@ -162,6 +162,11 @@ func (s *claudeSession) wantWaits(t *testing.T, command string) string {
 // hook sends an event to the hook that `creto run` installed, and returns its refusal or "".
 func (s *claudeSession) hook(t *testing.T, event string, call object) string {
 	t.Helper()
+	return s.answer(t, event, call).Refusal
+}
+
+func (s *claudeSession) answer(t *testing.T, event string, call object) claudehook.Answer {
+	t.Helper()
 	client, err := claudehook.New(s.args, s.env)
 	expect.NoError(t, err)
 	input := marshal(t, object{
@@ -172,7 +177,7 @@ func (s *claudeSession) hook(t *testing.T, event string, call object) string {
 	defer cancel()
 	answer, err := client.Send(ctx, event, input)
 	expect.NoError(t, err)
-	return answer.Refusal
+	return answer
 }
 
 // attend makes the session one that has a user at a terminal.

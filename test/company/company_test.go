@@ -42,6 +42,7 @@ var chapters = []chapter{
 	{name: "a price arrives late", story: priceArrivesLate, needs: []string{"month end"}},
 	{name: "an investigation", story: investigation, needs: []string{firstDay}},
 	{name: "a search for a command", story: searchForCommand, needs: []string{firstDay}},
+	{name: "credentials in calls", story: credentialsInCalls},
 	{name: "where it runs", story: whereItRuns, needs: []string{firstDay}},
 	{name: "a person's own program", story: ownPrograms},
 	{name: "a host is replaced", story: hostIsReplaced, needs: []string{firstDay}},

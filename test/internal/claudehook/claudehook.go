@@ -33,6 +33,7 @@ type handler struct {
 // An Answer is a hook's result.
 type Answer struct {
 	Refusal string        // why the call must not simply run, or ""
+	Message string        // for the user, from an HTTP hook
 	CPU     time.Duration // of a command hook's processes
 }
 
@@ -99,9 +100,9 @@ func (c *Client) post(ctx context.Context, h handler, event []byte) (Answer, err
 		return Answer{}, fmt.Errorf("the hook answered %s", resp.Status)
 	}
 	var body struct {
-		Reason             string
-		HookSpecificOutput struct{ PermissionDecisionReason string }
+		Reason, SystemMessage string
+		HookSpecificOutput    struct{ PermissionDecisionReason string }
 	}
 	err = json.NewDecoder(resp.Body).Decode(&body)
-	return Answer{Refusal: cmp.Or(body.Reason, body.HookSpecificOutput.PermissionDecisionReason)}, err
+	return Answer{Refusal: cmp.Or(body.Reason, body.HookSpecificOutput.PermissionDecisionReason), Message: body.SystemMessage}, err
 }
