@@ -103,7 +103,7 @@ func (t *source) addValueOf(c candidate, sure certainty) (end int) {
 	at := c.from + len(c.name)
 	between := separator.FindString(t.text[at:min(len(t.text), at+maxName)])
 	follows := func(word string) bool { return strings.HasSuffix(t.lower[:c.from], word) }
-	if isOption := c.name[0] == '-' && !strings.HasPrefix(c.name, "-D"); isOption || between == "" && follows(" set ") {
+	if isOption := c.name[0] == '-' && !strings.HasPrefix(c.name, "-D"); isOption || between == "" && (follows("config set ") || follows("configure set ")) {
 		if c.form = asOption; between == "" {
 			between = t.text[at:skip(t.text, skip(t.text, at, isBlank), oneOf(`"'`))]
 			if !strings.ContainsAny(between, " \t") || strings.HasPrefix(t.text[at+len(between):], "-") {
@@ -137,8 +137,9 @@ func isExpression(name, between, value, next string) bool {
 	}
 	isIdentifier := count(value, func(c byte) bool { return isUpper(c) || isLower(c) || c == '_' || c == '.' }) == len(value)
 	isSpaced := strings.ContainsAny(between, " \t")
-	inList := hasPrefix(next, ", ", ",\n", ")") || isSpaced && hasPrefix(next, ";")
-	return isIdentifier && (isSpaced && strings.Contains(between, "=") || inList && count(name, isLower) > 0)
+	inList := hasPrefix(next, ", ", ",\n", ")") || isSpaced && hasPrefix(next, ";", "}")
+	hasQuotedName := hasPrefix(between, `"`, "'")
+	return isIdentifier && (isSpaced && strings.Contains(between, "=") || hasQuotedName || inList && count(name, isLower) > 0)
 }
 
 // programRules match the places where a particular program takes a password. The first group is the

@@ -58,13 +58,19 @@ const (
 // vendorScan looks for tokens in the strings of one original.
 type vendorScan struct{ work int }
 
-func isInToken(c byte) bool { return isBase64(c) || c == '_' || c == '-' }
+func isInToken(c byte) bool { return isBase64(c) || strings.IndexByte("_-.:~|%", c) >= 0 }
+
+// mayBeToken is wider than isRandom, because a vendor's pattern must match too.
+func mayBeToken(word string) bool {
+	const minUpper = 4
+	return len(word) >= minRandom && (count(word, isDigit) > 0 || count(word, isUpper) >= minUpper)
+}
 
 // find runs the patterns only around words that look random, so most calls never load them.
 func (v *vendorScan) find(t *source) {
 	for at := 0; at < len(t.text); at++ {
-		word := span{at, skip(t.text, at, func(c byte) bool { return isInToken(c) || oneOf(".:~|%")(c) })}
-		if at = word.end; !isRandom(t.text[word.start:word.end], isInToken) {
+		word := span{at, skip(t.text, at, isInToken)}
+		if at = word.end; !mayBeToken(t.text[word.start:word.end]) {
 			continue
 		}
 		window := span{max(0, word.start-margin), min(len(t.text), word.end+2)}
@@ -92,7 +98,11 @@ func rulesFor(lower string) (rules []*vendorRule) {
 }
 
 func (r *vendorRule) find(t *source, window, word span) {
-	for _, match := range r.pattern().FindAllStringSubmatchIndex(t.text[window.start:window.end], -1) {
+	text := t.text[window.start:window.end]
+	if t.text[word.end-1] == '-' { // some patterns end with \b, although their tokens can end with a dash
+		text = t.text[window.start:word.end-1] + "_" + t.text[word.end:window.end]
+	}
+	for _, match := range r.pattern().FindAllStringSubmatchIndex(text, -1) {
 		group := r.group
 		for i := 1; group == 0 && 2*i < len(match); i++ {
 			if match[2*i] < match[2*i+1] {
@@ -114,7 +124,7 @@ var (
 
 func (t *source) addToken(token span) {
 	token.start += len(address.FindString(t.text[token.start:token.end]))
-	if isRandom(t.text[token.start:token.end], isInToken) && !domain.MatchString(t.text[token.end:min(len(t.text), token.end+margin)]) {
+	if mayBeToken(t.text[token.start:token.end]) && !domain.MatchString(t.text[token.end:min(len(t.text), token.end+margin)]) {
 		t.found = append(t.found, candidate{span: token, from: token.start})
 	}
 }
