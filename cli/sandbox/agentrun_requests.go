@@ -10,11 +10,11 @@ import (
 	"sync"
 	"time"
 
-	"github.com/creto-systems/creto/oversight/mask/mark"
 	"github.com/creto-systems/creto/cli/cmdenv"
 	"github.com/creto-systems/creto/internal/ctxtime"
 	"github.com/creto-systems/creto/internal/paging"
 	"github.com/creto-systems/creto/ledger/verify"
+	"github.com/creto-systems/creto/oversight/mask/mark"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	"github.com/creto-systems/creto/sandbox/kind"
 	"github.com/creto-systems/creto/sandbox/runspec"

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/creto-systems/creto/oversight/mask"
 	"github.com/creto-systems/creto/access/names"
 	"github.com/creto-systems/creto/cli/cmdenv"
 	"github.com/creto-systems/creto/cli/exit"
@@ -17,6 +16,7 @@ import (
 	"github.com/creto-systems/creto/oversight/approvalapi"
 	"github.com/creto-systems/creto/oversight/display"
 	"github.com/creto-systems/creto/oversight/kind"
+	"github.com/creto-systems/creto/oversight/mask"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
