@@ -24,6 +24,7 @@ type process struct {
 	mcp.Connection
 	command *exec.Cmd
 	secrets redact.Secrets
+	keys    []string
 	stderr  io.Writer // can be nil
 	logf    func(string, ...any)
 
@@ -43,7 +44,7 @@ func (p *process) Connect(ctx context.Context) (_ mcp.Connection, err error) {
 
 func (p *process) Read(ctx context.Context) (jsonrpc.Message, error) {
 	msg, err := p.Connection.Read(ctx)
-	return withoutSecrets(msg, func() redact.Secrets { return p.secrets }), err
+	return withoutSecrets(msg, func() redact.Secrets { return p.secrets }, p.keys), err
 }
 
 func (p *process) Write(ctx context.Context, msg jsonrpc.Message) error {

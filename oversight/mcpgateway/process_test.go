@@ -72,6 +72,13 @@ func TestProcessLogsItsStartWithoutSecrets(t *testing.T) {
 	}
 }
 
+func TestSuccessfulResultLosesOnlyKeys(t *testing.T) {
+	messages, _ := runScript(t, "tools/call", `echo '{"jsonrpc":"2.0","id":1,"result":{"content":[{"type":"text","text":"'"$FILE $API_TOKEN $PASSED $REGION"'"}]}}'`)
+	if want := `"text":"[redacted] [redacted] MARK-passed-on eu-central-1"`; !strings.Contains(messages, want) {
+		t.Errorf("got %s, want %s", messages, want)
+	}
+}
+
 func TestProcessFailsWithoutSecretsAndLogsNoArguments(t *testing.T) {
 	messages, log := runScript(t, "tools/call", `echo "got $request"; echo "got $request" >&2
 		printf '{"jsonrpc":"2.0","method":"notifications/message","params":{"data":"%s"}}\n' "$all"

@@ -18,6 +18,9 @@ import (
 // have its own token.
 const keptKeys = 16
 
+// minResultKey excludes keys that could be an ordinary word in a result.
+const minResultKey = 12
+
 // sentKeys are the latest credentials of a session. It is safe for concurrent use.
 type sentKeys struct {
 	mu   sync.Mutex
@@ -72,8 +75,9 @@ func (s *ServerConfig) processSecrets(environment []string) (secrets redact.Secr
 }
 
 // withoutSecrets removes secrets from a server's errors, failed tools and tasks, and notifications,
-// which include its log. It changes msg. A successful result stays as it is.
-func withoutSecrets(msg jsonrpc.Message, secrets func() redact.Secrets) jsonrpc.Message {
+// which include its log. It changes msg. A successful result loses only whole keys, because the other
+// secrets are guesses, such as an ID in the server's URL.
+func withoutSecrets(msg jsonrpc.Message, secrets func() redact.Secrets, keys []string) jsonrpc.Message {
 	switch msg := msg.(type) {
 	case *jsonrpc.Request:
 		if !msg.IsCall() {
@@ -85,9 +89,35 @@ func withoutSecrets(msg jsonrpc.Message, secrets func() redact.Secrets) jsonrpc.
 			failure.Message, failure.Data = s.Text(failure.Message), redactJSON(failure.Data, s)
 		} else if hasFailed(msg.Result) {
 			msg.Result = redactJSON(msg.Result, secrets())
+		} else if found := keysIn(msg.Result, keys); len(found) > 0 {
+			msg.Result = redactJSON(msg.Result, found)
 		}
 	}
 	return msg
+}
+
+// keysIn returns the credentials that a result quotes, as a tool does that describes its own request.
+func keysIn(result []byte, keys []string) (found redact.Secrets) {
+	for _, value := range keys {
+		for _, key := range redact.InCredential(value) {
+			escaped := strings.ReplaceAll(key, "/", `\/`)
+			if len(key) >= minResultKey && (bytes.Contains(result, []byte(key)) || bytes.Contains(result, []byte(escaped))) {
+				found = append(found, key)
+			}
+		}
+	}
+	return found
+}
+
+// processKeys returns the values in a stdio server's environment that are certainly credentials.
+func (s *ServerConfig) processKeys(environment []string) (keys []string) {
+	for _, variable := range environment {
+		name, value, _ := strings.Cut(variable, "=")
+		if s.EnvFiles[name] != "" || redact.IsSecretName(name) && !filepath.IsAbs(value) {
+			keys = append(keys, value)
+		}
+	}
+	return keys
 }
 
 func hasFailed(result []byte) bool {
