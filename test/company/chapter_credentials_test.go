@@ -17,6 +17,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/creto-systems/creto/test/fakes/slack"
 	"github.com/creto-systems/creto/test/internal/expect"
@@ -25,6 +26,7 @@ import (
 // credentialStory has a unique marker in each credential, and looks for them in whatever people get.
 type credentialStory struct {
 	*company
+	began                    time.Time
 	markers                  []string
 	owner, approver, auditor *person
 	claude                   *claudeSession
@@ -85,7 +87,8 @@ const (
 // Kira and her approver learn of them, but only a tenant admin's export for policy replay has them.
 func credentialsInCalls(t *testing.T, c *company) {
 	s := &credentialStory{
-		company: c, owner: c.hireInto(t, "kira", "research"), approver: c.hireInto(t, "karl", "research"), auditor: c.hireInto(t, "kemal", "audit"),
+		company: c, began: time.Now(),
+		owner: c.hireInto(t, "kira", "research"), approver: c.hireInto(t, "karl", "research"), auditor: c.hireInto(t, "kemal", "audit"),
 	}
 	indent := find(t, readFile(t, c.hosts[0].path("data/node.yaml")), `\nchannels:(\n +)`)
 	c.restartWith(t, "\nchannels:", "\nchannels:"+indent+"allow_networks: [127.0.0.0/8]")
@@ -245,9 +248,10 @@ func (s *credentialStory) readExports(t *testing.T) {
 	if exact := readFile(t, s.admin.path("calls.creto-arguments")); !strings.Contains(exact, s.markers[0]) || !strings.Contains(exact, s.markers[1]) {
 		t.Error("the admin's export for policy replay lacks the exact calls")
 	}
-	expect.NoError(t, os.Mkdir(s.admin.path("forbid-all"), 0o700))
-	s.admin.write(t, "forbid-all/hard.cedar", `@id("none") forbid (principal, action, resource);`)
-	s.wantMaskedOutput(t, s.admin, "policy replay --dir forbid-all -o json", "tool.Bash")
+	s.admin.creto(t, "policy", "init", "engineering", "--dir", "no-psql")
+	s.admin.write(t, "no-psql/hard.cedar", readFile(t, s.admin.path("no-psql/hard.cedar"))+
+		`@id("no-psql") forbid (principal, action == Action::"tool.Bash", resource) when { context has command && context.command like "*psql*" };`)
+	s.wantMaskedOutput(t, s.admin, "policy replay --dir no-psql -o json --since "+s.began.UTC().Format(time.RFC3339), "PGPASSWORD="+masked)
 
 	ctx, stop := context.WithCancel(t.Context())
 	forward := s.auditor.command(ctx, strings.Fields("event forward --kind approval.request --parameters --file siem.jsonl --cursor siem.cursor")...)
