@@ -10,10 +10,14 @@ import (
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
+// declarations reads which dimensions of usage a tenant has declared.
+type declarations struct{ s *Server }
+
 // usageConfig returns what a tenant has declared about the usage under a link, and whether the
 // link's guards add to that. It reads behind a barrier, so a meter, price or policy applies at every
 // node once it was acknowledged.
-func (s *Server) usageConfig(ctx context.Context, tenant nhi.ID, link nhi.LinkID) (cfg ingest.Config, guarded bool, err error) {
+func (d declarations) usageConfig(ctx context.Context, tenant nhi.ID, link nhi.LinkID) (cfg ingest.Config, guarded bool, err error) {
+	s := d.s
 	if err = s.barrier(ctx); err == nil {
 		cfg.Sources, err = s.views.meterSources(tenant, s.domains.Sources.Sources)
 	}
@@ -28,16 +32,16 @@ func (s *Server) usageConfig(ctx context.Context, tenant nhi.ID, link nhi.LinkID
 }
 
 // eventConfig implements rest.Catalogue.Config.
-func (s *Server) eventConfig(ctx context.Context, tenant nhi.ID, link nhi.LinkID) (ingest.Config, error) {
-	cfg, _, err := s.usageConfig(ctx, tenant, link)
+func (d declarations) eventConfig(ctx context.Context, tenant nhi.ID, link nhi.LinkID) (ingest.Config, error) {
+	cfg, _, err := d.usageConfig(ctx, tenant, link)
 	return cfg, err
 }
 
 // splitter implements usageapi.Service.Splitter.
-func (s *Server) splitter(ctx context.Context, tenant nhi.ID, link nhi.LinkID) *dimension.Splitter {
-	cache := s.domains.Dimensions.Cache(tenant)
+func (d declarations) splitter(ctx context.Context, tenant nhi.ID, link nhi.LinkID) *dimension.Splitter {
+	cache := d.s.domains.Dimensions.Cache(tenant)
 	return &dimension.Splitter{Cache: cache, Read: func() (dimension.Declared, error) {
-		cfg, guarded, err := s.usageConfig(ctx, tenant, link)
+		cfg, guarded, err := d.usageConfig(ctx, tenant, link)
 		if err != nil {
 			return nil, err
 		}

@@ -24,7 +24,7 @@ func TestTokenEventIsCommittedWithoutReceipt(t *testing.T) {
 		g := signer{server}
 		usage := s.used(fmt.Sprint(i), 1)
 		usage.Dims = nil // they would need an addendum
-		payload, _, err := newUsageService(server).Event(token, s.Tenant, usage, server.splitter(t.Context(), s.Tenant, token.Link))
+		payload, _, err := newUsageService(server).Event(token, s.Tenant, usage, declarations{server}.splitter(t.Context(), s.Tenant, token.Link))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -76,7 +76,7 @@ func TestUsageBatchKeepsRequestsApart(t *testing.T) {
 		event := func(token *registry.Token, id string, n uint64) []byte {
 			usage := s.used(fmt.Sprint(i, id), n)
 			usage.Dims = nil // they would need an addendum
-			payload, _, err := newUsageService(server).Event(token, s.Tenant, usage, server.splitter(t.Context(), s.Tenant, token.Link))
+			payload, _, err := newUsageService(server).Event(token, s.Tenant, usage, declarations{server}.splitter(t.Context(), s.Tenant, token.Link))
 			if err != nil {
 				t.Fatal(err)
 			}

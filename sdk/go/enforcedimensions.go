@@ -5,10 +5,10 @@ import (
 	"context"
 	"encoding/json"
 	"log/slog"
-	"os"
 	"sync"
 	"time"
 
+	"github.com/creto-systems/creto/internal/boundedfile"
 	"github.com/creto-systems/creto/internal/durable"
 	"github.com/creto-systems/creto/meter/dimension"
 )
@@ -20,6 +20,8 @@ const (
 	declarationsPause = 5 * time.Second
 	// declarationsAge is how often an idle enforcer reads the declarations, to have them in an outage.
 	declarationsAge = time.Minute
+	// maxDeclarations is the size limit of their file, in bytes.
+	maxDeclarations = maxMessage
 )
 
 // declarations gives an enforcer the declared dimensions. It signs reports while the ledger is
@@ -42,7 +44,7 @@ func newDeclarations(a *Agent, journal string, log *slog.Logger) *declarations {
 	}
 	if journal != "" {
 		d.file = journal + ".dimensions"
-		d.saved, _ = os.ReadFile(d.file) // the first read replaces a missing or damaged file
+		d.saved, _ = boundedfile.Read(d.file, maxDeclarations) // the first read replaces a missing or damaged file
 		_ = json.Unmarshal(d.saved, &d.last)
 	}
 	return d
