@@ -141,7 +141,7 @@ class LongArguments:
         if len(arguments) <= MAX_CELL_BYTES:
             return cells
         self.digest.update(b"Request %d:\n%b\n\n" % (request, arguments))
-        label = f"{MASKED}, " if cells["arguments_state"] == MASKED else ""
+        label = f"{MASKED}, " if cells.get("arguments_state") == MASKED else ""
         return cells | {"arguments": "", "arguments_state": f"{label}in {LONG_ARGUMENTS}"}
 
 
