@@ -167,6 +167,9 @@ func newMarkedLog(t *testing.T) *markedLog {
 	report("globex: event that was first assigned to Acme", "cus_3")
 	accept(meterkind.CustomerAssign, meterkind.AssignBody{External: external("cus_3"), Subscription: globexPlan, Instead: acme})
 	byClerk("acme acme-account: usage of the project", meterkind.Usage, project, meterkind.UsageBody{Quantities: []verify.Quantity{{Meter: "pages", N: 1}}})
+	imported := m.Event(m.Authority, meterkind.ImportUsage, meterkind.ImportBody{Key: nhi.Digest{1}, Time: m.Now - 1, Quantities: map[string]uint64{"pages": 1}})
+	imported.Event.Account = project
+	m.add("acme acme-account: imported usage", imported)
 	byClerk("team: usage", meterkind.Usage, team, meterkind.UsageBody{Quantities: []verify.Quantity{{Meter: "pages", N: 1}}})
 	accept(meterkind.Set, meterkind.QuotaBody{Account: globexAccount, Meter: "pages", Period: meterkind.Total, Limit: 0, Mode: meterkind.Block})
 	report("globex: refused event", "cus_2")
