@@ -11,6 +11,7 @@ import (
 func TestClientScript(t *testing.T) {
 	const want = `export OPENAI_BASE_URL='https://gw/a'\''b/v1'
 export OPENAI_API_KEY='key'
+export OPENAI_AGENTS_DISABLE_TRACING='true'
 export ANTHROPIC_BASE_URL='https://gw/a'\''b'
 export ANTHROPIC_API_KEY='key'`
 	for _, url := range []string{"https://gw/a'b", "https://gw/a'b/v1/"} {

@@ -24,8 +24,6 @@ type descriptor struct {
 	// refusesAzure means that the client has no mode for Azure's routes, and plainBedrock that it accepts
 	// an http:// URL for Bedrock.
 	refusesAzure, plainBedrock bool
-	// lacksModel reports whether the arguments start a session that cannot use the gateway.
-	lacksModel func(*Command) bool
 	// continueSession lets the arguments resume a session from before or outside `creto run`.
 	continueSession func(*Command)
 	// startsSession is false for arguments that cannot take MCP servers. nil means that all can.
@@ -91,7 +89,6 @@ var descriptors = map[string]descriptor{
 	},
 	"copilot": {
 		configure:     configureCopilot,
-		lacksModel:    func(c *Command) bool { return c.copilotModel() == "" && c.startsCopilotSession() },
 		startsSession: (*Command).startsCopilotSession,
 		addMCP:        (*Command).addCopilotMCP,
 
@@ -172,6 +169,11 @@ var wrappers = strings.Fields("npx bunx pnpm pnpx yarn npm bun env sh bash zsh n
 
 // HasHook reports whether a command line starts a client that can run the hook, as far as it shows.
 func HasHook(client string, args []string) bool {
+	return descriptors[client].installHook != nil || descriptors[startedClient(args)].installHook != nil
+}
+
+// startedClient returns the known client that a command line starts, also through a wrapper or a link.
+func startedClient(args []string) string {
 	words := []string{args[0]}
 	if slices.Contains(wrappers, programName(args[0])) {
 		words = strings.Fields(strings.Join(args, " "))
@@ -179,11 +181,15 @@ func HasHook(client string, args []string) bool {
 		target, _ := filepath.EvalSymlinks(path) // an installer keeps its versions in claude/versions
 		words = append(words, strings.TrimSuffix(target, "/versions/"+filepath.Base(target)))
 	}
-	return descriptors[client].installHook != nil || descriptors[namedClient(words)].installHook != nil
+	return namedClient(words)
 }
 
-// LacksModel reports whether args start a session that cannot use the gateway, because they name no model.
-func LacksModel(args, environ []string) bool {
-	lacksModel := descriptors[detect(args[0])].lacksModel
-	return lacksModel != nil && lacksModel(&Command{Args: args, Env: inherit(environ)})
+// CheckWrapper refuses a coding agent that [Prepare] would take for any other program. It would
+// ignore the standard variables, and call its own provider.
+func CheckWrapper(client string, args []string) error {
+	if started := startedClient(args); client == "" && started != detect(args[0]) {
+		return fmt.Errorf("%s seems to start %s, which can bypass the gateway without its own settings; pass --client %[2]s, or --client generic if it does not",
+			filepath.Base(args[0]), started)
+	}
+	return nil
 }

@@ -3,6 +3,7 @@
 package launch
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -91,7 +92,9 @@ func Prepare(g Gateway, client string, args, environ []string) (*Command, error)
 		return nil, err
 	}
 	c := &Command{Args: slices.Clone(args), Env: inherit(environ)}
+	ownChoice := c.Env[agents.NoTracingVariable] // a program can export its traces elsewhere
 	maps.Copy(c.Env, g.Variables())
+	c.Env[agents.NoTracingVariable] = cmp.Or(ownChoice, c.Env[agents.NoTracingVariable])
 	c.labelRepository(g.Repository)
 	c.bypassProxy(u.Hostname())
 	if g.Platform == azure && d.refusesAzure {

@@ -45,8 +45,8 @@ func NewRunCmd(env *cmdenv.Env) *cobra.Command {
 configuration file is changed. The program gets the terminal and signals, and its exit code is this
 command's.
 
-Claude Code, Codex, Copilot CLI, Gemini CLI and opencode are recognized by the program's name; use
---client for a wrapper. On the gateway, Copilot CLI needs its --model flag or COPILOT_MODEL.
+Claude Code, Codex, Copilot CLI, Gemini CLI and opencode are recognized by the program's name; a
+wrapper needs --client. On the gateway, Copilot CLI needs its --model flag or COPILOT_MODEL.
 Any other program gets the base URL and API key variables of the OpenAI and Anthropic
 libraries. --platform adds those of a cloud's libraries, and selects a coding agent's mode for that
 cloud. It sets the routes that the program calls; the gateway's configuration selects the provider.
@@ -129,15 +129,6 @@ func (o *runOptions) prepare(gateway launch.Gateway, args, environ []string) (*l
 	return launch.Prepare(gateway, o.client, args, environ)
 }
 
-// keepCopilotModels starts an unsupervised Copilot CLI without a model like any unknown program, as
-// release 0.5 does. It then calls GitHub's models.
-func (o *runOptions) keepCopilotModels(env *cmdenv.Env, state supervision, args []string) {
-	if !o.ownLogin && o.client == "" && state == supervisionOff && launch.LacksModel(args, env.Environ()) {
-		env.Infof("warning: Copilot CLI will use GitHub's models, without a budget; to use the gateway, pass it --model NAME")
-		o.client = "generic"
-	}
-}
-
 // withoutUpstreamKeys returns the environment without the variables that development clusters read
 // their providers' keys from, and without any that repeats such a key. It includes every running
 // cluster, because a shell that was set up by `creto env` names no ready file.
@@ -182,7 +173,9 @@ func (o *runOptions) run(ctx context.Context, env *cmdenv.Env, args []string) er
 	if err != nil {
 		return err
 	}
-	o.keepCopilotModels(env, state, args)
+	if err := launch.CheckWrapper(o.client, args); err != nil && !o.ownLogin {
+		return exit.UsageError(err)
+	}
 	// The program keeps the real URL unless it needs the proxy, because it may reach a gateway that
 	// this process cannot, as from a container.
 	proxy, servers, err := o.startProxyIfNeeded(ctx, env, gateway, state, args)
@@ -251,7 +244,9 @@ func (o *runOptions) runRefreshing(ctx context.Context, env *cmdenv.Env, source 
 	if err != nil {
 		return err
 	}
-	o.keepCopilotModels(env, state, args)
+	if err := launch.CheckWrapper(o.client, args); err != nil && !o.ownLogin {
+		return exit.UsageError(err)
+	}
 	command, err := o.prepare(proxy.Gateway, args, cmdenv.AgentEnviron(withoutUpstreamKeys(env)))
 	if err != nil {
 		return exit.UsageError(err)
