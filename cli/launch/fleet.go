@@ -98,7 +98,7 @@ func (f Fleet) claudeNotes() []string {
 func (f Fleet) codexNotes() []string {
 	if f.GatewayURL != "" {
 		return []string{f.hooksNote(), "The file turns off web search and people's other model providers. " +
-			"Codex then cannot resume their sessions, or earlier ones of `creto run`. Continue one with `creto run -- codex resume ID`."}
+			"Codex then cannot resume their sessions. Continue one with `creto run -- codex resume ID`."}
 	}
 	return []string{f.hooksNote()}
 }
@@ -122,9 +122,9 @@ func (f Fleet) codexRequirements() string {
 	if f.GatewayURL != "" {
 		lines = append(lines,
 			`allowed_web_search_modes = ["disabled"]`, // see configureCodex
-			`model_provider = "creto"`,
-			fmt.Sprintf(`model_providers.creto = {name = "Creto", base_url = %s, auth = {command = %s, args = ["auth", "token"]}}`,
-				tomlString(f.GatewayURL), tomlString(f.Program)))
+			"model_provider = "+tomlString(codexProvider),
+			fmt.Sprintf(`model_providers.%s = {name = "Creto", base_url = %s, auth = {command = %s, args = ["auth", "token"]}}`,
+				codexProvider, tomlString(f.GatewayURL), tomlString(f.Program)))
 	}
 	return strings.Join(lines, "\n") + "\n"
 }

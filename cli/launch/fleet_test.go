@@ -7,7 +7,7 @@ import (
 
 func TestCodexNotesSayWhatStopsWorking(t *testing.T) {
 	notes := strings.Join(Fleet{GatewayURL: "https://creto.test/inference/v1"}.codexNotes(), " ")
-	for _, want := range []string{"--keep-hooks", "earlier ones of `creto run`", "`creto run -- codex resume ID`"} {
+	for _, want := range []string{"--keep-hooks", "`creto run -- codex resume ID`"} {
 		if !strings.Contains(notes, want) {
 			t.Errorf("got %q, want %q", notes, want)
 		}

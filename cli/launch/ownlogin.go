@@ -10,7 +10,7 @@ import (
 )
 
 // selectsGateway matches the settings with which [Fleet] sends a client to the gateway.
-var selectsGateway = regexp.MustCompile(`(?m)"apiKeyHelper"\s*:.*creto\S* auth token|^model_provider\s*=\s*"creto"`)
+var selectsGateway = regexp.MustCompile(`(?m)"apiKeyHelper"\s*:.*creto\S* auth token|^model_provider\s*=\s*"creto(-run)?"`)
 
 // PrepareOwnLogin returns the command that runs args with the program's own provider and credentials.
 // client is as in [Prepare].

@@ -9,15 +9,19 @@ import (
 	"path/filepath"
 	"slices"
 	"time"
+
+	"github.com/creto-systems/creto/internal/textfile"
 )
 
 // Codex resumes a session only with the provider that it began with, and lists no others. But it can
 // fork any session, so `creto run` continues such a session as a copy.
 
 const (
-	// codexProvider is the gateway's ID under `creto run`, and managedCodexProvider in managed settings.
-	codexProvider        = "creto-run"
-	managedCodexProvider = "creto"
+	// codexProvider is the gateway's ID under `creto run` and in managed settings. It is not "creto",
+	// because Codex would merge a user's own table of that name into it, and refuse the result.
+	codexProvider = "creto-run"
+	// oldCodexProvider is its ID in the managed file of release 0.8, and in the sessions under that file.
+	oldCodexProvider = "creto"
 
 	codexSessions = "sessions/*/*/*/rollout-*.jsonl"
 	// maxSessionHeader leaves room for the instructions that a session's first line includes.
@@ -59,18 +63,24 @@ func readCodexSessions(home string) (sessions []codexSession) {
 
 // isGateway reports whether any of some providers is the gateway.
 func isGateway(providers ...string) bool {
-	return slices.Contains(providers, codexProvider) || slices.Contains(providers, managedCodexProvider)
+	return slices.Contains(providers, codexProvider) || slices.Contains(providers, oldCodexProvider)
 }
 
 // canResume reports whether Codex will have the session's provider.
 func (c *Command) canResume(s codexSession) bool {
-	switch {
-	case c.ownLogin:
+	if c.ownLogin {
 		return !isGateway(s.Provider)
-	case selectingGateway(codexManagedFile) != "":
-		return s.Provider == managedCodexProvider
 	}
-	return s.Provider == codexProvider
+	return s.Provider == codexProviderUnder(codexManagedFile)
+}
+
+// codexProviderUnder returns the gateway's ID if Codex has a managed file, which overrides `creto run`.
+func codexProviderUnder(managedFile string) string {
+	text, _ := textfile.Read(managedFile, maxClaudeSettings) // Codex cannot use an unreadable file either
+	if bytes.HasSuffix(selectsGateway().Find(text), []byte(`"`+oldCodexProvider+`"`)) {
+		return oldCodexProvider
+	}
+	return codexProvider
 }
 
 // continueCodexSession changes `resume` to `fork` for a session that Codex would refuse or pass over.
