@@ -36,7 +36,7 @@ func (g *Gateway) useSpare(ctx context.Context, x *exchange, t target, p *spares
 	limits.History.SetCounts(keys, g.spares.Counts(p, keys))
 	b := g.books.current.Load()
 	q, refused := b.quote(t, x.request, limits)
-	if refused != nil || q.reservation.Estimated || t.backoff.Failures(t.model, x.caller.Agent) > 0 {
+	if refused != nil || q.reservation.Estimated {
 		return nil, nil
 	}
 	s := g.spares.Take(ctx, p, q.reservation)

@@ -40,8 +40,7 @@ type attempt struct {
 	g       *Gateway
 	target  target
 	grant   *grant
-	permit  outage.Tracker
-	limiter *outage.Limiter // nil without the recommended defaults
+	limiter *outage.Limiter // nil for a token count, which leaves no hold
 	ids     sealedIDs
 	keys    []string // of the credential that the request was sent with
 	// counted is the reservation with the provider's count of the prompt; see checkLargeCall.
@@ -79,10 +78,9 @@ func (g *Gateway) attempt(x *exchange, t target) *failure {
 		return f
 	}
 	defer releaseCheck()
-	if f := a.admit(); f != nil {
-		return f
+	if !x.api.Counts() {
+		a.limiter = &outage.Limiter{Env: a, Failures: &g.failures, Services: &t.services, Agent: x.caller.Agent, Service: serviceOf(x, t), Body: x.body}
 	}
-	defer a.permit.Release()
 	if a.grant, refused = g.reserve(x.r.Context(), x, t, a.limiter); refused != nil {
 		return &failure{Error: refused, final: refusesEveryTarget[refused.Code]}
 	}
@@ -156,28 +154,6 @@ func (a *attempt) notSent(e *wire.Error, reason string) *failure {
 	return &failure{Error: e}
 }
 
-// admit refuses a call during an outage, before it can leave another hold. Token counts leave none.
-func (a *attempt) admit() *failure {
-	if a.api.Counts() {
-		a.permit = &outage.Permit{}
-		return nil
-	}
-	t, agent := a.target, a.caller.Agent
-	if t.recommended() { // the limiter decides during the reservation, when the cost is known
-		a.limiter = &outage.Limiter{
-			Env: a, Failures: &a.g.failures, Services: &t.services, Agent: agent, Service: serviceOf(a.exchange, t), Body: a.body,
-		}
-		a.permit = a.limiter
-		return nil
-	}
-	permit, wait := t.backoff.Admit(t.model, agent, time.Now())
-	if permit == nil {
-		return &failure{Error: t.paused(wait, "Its calls keep failing and may be billed, so the gateway sends only an occasional one")}
-	}
-	a.permit = permit
-	return nil
-}
-
 func serviceOf(x *exchange, t target) outage.Service {
 	if x.api.CloudEmbeddings() { // their family generates text
 		return outage.Service{Model: t.model, API: x.api}
@@ -198,16 +174,14 @@ func (a *attempt) providerFailed() {
 	if a.counted != nil {
 		a.settlement.HoldCost, a.settlement.HoldBounds = a.counted.MaxCost, a.counted.Bounds
 	}
-	if !a.api.Counts() && !a.grant.free && a.permit.Failed(time.Now()) {
-		a.g.log.Warn("calls keep ending unresolved; sending only probes until one succeeds",
-			"deployment", a.target.Name, "model", a.target.model, "agent", a.caller.Agent)
+	if !a.api.Counts() && !a.grant.free {
+		a.limiter.Failed(time.Now())
 	}
 }
 
-// awaitHeaders posts the request. A keep-alive during that wait fixes the caller's status at 200, so the
-// configuration must ask for it.
+// awaitHeaders posts the request. A keep-alive during that wait fixes the caller's status at 200.
 func (a *attempt) awaitHeaders(ctx context.Context, cred cloudauth.Credential, body []byte) (_ *http.Response, connected bool, _ error) {
-	if a.stream != nil && (a.target.recommended() || a.g.config.EarlyKeepAlives || a.stream.hasStarted()) {
+	if a.stream != nil {
 		a.stream.startKeepAlives()
 		defer a.stream.stopKeepAlives()
 	}

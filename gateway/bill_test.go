@@ -38,7 +38,7 @@ func TestServedModelSetsThePrice(t *testing.T) {
 		{requested: "large", served: "/models/weights.gguf", pricedAs: "large", cost: 5, noted: true},
 		{config: DeploymentConfig{Local: true}, requested: "host/router", served: "large", pricedAs: "host/router", cost: 1, noted: true},
 	} {
-		u, err := (&book{Book: parsed}).bill(target{&deployment{DeploymentConfig: c.config}, c.requested}, genai.Call{Model: c.served, Tokens: genai.Tokens{Input: 1}})
+		u, err := (&book{Book: parsed}).bill(target{deployment: &deployment{DeploymentConfig: c.config}, model: c.requested}, genai.Call{Model: c.served, Tokens: genai.Tokens{Input: 1}})
 		if err != nil || u.cost != c.cost*1e9 || u.dims[kind.DimModel] != c.pricedAs || (u.note != "") != c.noted ||
 			(u.dims[kind.DimRequestedModel] == c.requested) != (c.pricedAs != c.requested) {
 			t.Errorf("%s served by %s: got %+v and %v", c.requested, c.served, u, err)

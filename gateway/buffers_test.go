@@ -45,7 +45,7 @@ func TestEverySettlementHasThePromptDigest(t *testing.T) {
 		// The padding is not part of the prompt, so the calls need no token counts. The last call reuses buffers.
 		for i, size := range []int{10, 100_000, 70_000} {
 			body := `{"model":"d","max_tokens":1,"messages":[],"user":"` + strings.Repeat("abc"[i:i+1], size) + `"}`
-			if c.caller != 200 && i == 2 { // repeated failures can pause the deployment
+			if c.caller == 500 && i > 0 { // a failure pauses the deployment
 				break
 			}
 			w := h.call("/v1/chat/completions", body)

@@ -18,10 +18,10 @@ import (
 
 const silentDeployments = `
 deployments:
-  - {name: first, ENDPOINT, model: m, defaults: recommended, count_tokens: false}
+  - {name: first, ENDPOINT, model: m, count_tokens: false}
   - {name: plain, ENDPOINT, model: m}
-  - {name: google, ENDPOINT, platform: gemini, model: m, defaults: recommended, count_tokens: false}
-  - {name: aws, ENDPOINT, platform: bedrock, region: us-east-1, model: m, defaults: recommended, count_tokens: false}
+  - {name: google, ENDPOINT, platform: gemini, model: m, count_tokens: false}
+  - {name: aws, ENDPOINT, platform: bedrock, region: us-east-1, model: m, count_tokens: false}
 aliases:
   - {name: both, deployments: [{name: first}, {name: plain}]}
 `
@@ -236,32 +236,6 @@ func TestKeepAlivesFillSilences(t *testing.T) {
 			h.checkSettlement(s.Header.Get("Creto-Call-Id"), s)
 		})
 	}
-}
-
-func TestNoEarlyStatusWithoutRecommendedDefaults(t *testing.T) {
-	h := newSilentHarness(t)
-	h.config.EarlyKeepAlives = false // as in a file of release 0.5
-	status := make(chan string, 1)
-	go func() {
-		resp, err := h.post(chatStreamCase("plain"))
-		if err != nil {
-			status <- err.Error()
-			return
-		}
-		defer resp.Body.Close()
-		status <- resp.Status
-	}()
-	provider := <-h.calls
-	// The keep-alives of a later call show that the interval has passed.
-	later := h.open(chatStreamCase("first"))
-	provider <- sendStatus(http.StatusServiceUnavailable)
-	close(provider)
-	if got := <-status; got != "503 Service Unavailable" {
-		t.Errorf("got %s, want the provider's 503", got)
-	}
-	h.answer(sendStatus(http.StatusServiceUnavailable))
-	later.readAll()
-	h.awaitSettlements()
 }
 
 func TestEarlyKeepAlivesKeepTheProvidersErrorCode(t *testing.T) {

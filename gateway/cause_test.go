@@ -41,15 +41,15 @@ func TestAzureBillsProcessedRequests(t *testing.T) {
 		invalid = `{"error": {"code": null, "param": "tools", "type": "invalid_request_error", "message": "Invalid schema."}}`
 	)
 	for _, c := range []struct{ settings, body, want string }{
+		{"platform: azure, unbilled_errors: false", filter, "input"},
 		{"platform: azure", filter, "input"},
-		{"platform: azure, defaults: recommended", filter, "input"},
 		{"platform: azure", `{"error": {"code": "content_filter", "message": "Filtered."}}`, "all"},
 		{"platform: azure", tooLong, "900"},
 		{"platform: azure", `{"error": {"code": "new_check", "message": "No."}}`, "all"},
 		{"platform: azure", invalid, "nothing"},
 		{"platform: azure", `{"error": {"code": "OperationNotSupported", "message": "No."}}`, "nothing"},
 		{"platform: azure, unbilled_statuses: [400]", filter, "nothing"},
-		{"platform: azure, unbilled_statuses: [429]", invalid, "all"},
+		{"platform: azure, unbilled_statuses: [429], unbilled_errors: false", invalid, "all"},
 		{"provider: openai", filter, "nothing"},
 	} {
 		h := newHarness(t, "deployments: [{name: d, ENDPOINT, "+c.settings+"}]", []string{"m"}, respondWithStatus(400, c.body, "Apim-Request-Id", "apim-1"))
@@ -190,11 +190,11 @@ func TestProbeRequests(t *testing.T) {
 	var mu sync.Mutex
 	status := 0
 	h := newHarness(t, `deployments:
-  - {name: plain, ENDPOINT, defaults: recommended}
-  - {name: bedrock, ENDPOINT, defaults: recommended, platform: bedrock, region: us-east-1}
-  - {name: gemini, ENDPOINT, defaults: recommended, platform: gemini}
-  - {name: vertex, ENDPOINT, defaults: recommended, platform: vertex, project: ours, region: global}
-  - {name: cohere, ENDPOINT, defaults: recommended, platform: bedrock, region: us-east-1, model: m, upstream_model: "cohere.embed-v4:0"}`, nil, func(w http.ResponseWriter, r *http.Request) {
+  - {name: plain, ENDPOINT}
+  - {name: bedrock, ENDPOINT, platform: bedrock, region: us-east-1}
+  - {name: gemini, ENDPOINT, platform: gemini}
+  - {name: vertex, ENDPOINT, platform: vertex, project: ours, region: global}
+  - {name: cohere, ENDPOINT, platform: bedrock, region: us-east-1, model: m, upstream_model: "cohere.embed-v4:0"}`, nil, func(w http.ResponseWriter, r *http.Request) {
 		mu.Lock()
 		defer mu.Unlock()
 		respondWithStatus(status, `{"error": {"message": "No."`+map[bool]string{true: "}}"}[status != 200])(w, r)
@@ -222,7 +222,7 @@ func TestProbeRequests(t *testing.T) {
 			status = code
 			mu.Unlock()
 			service := outage.Service{Model: "m", API: c.api, Stream: c.api != wire.Embeddings && !c.api.CloudEmbeddings()}
-			_, cause := h.sendProbe(target{h.router.Load().all[c.deployment], "m"}, service, "")
+			_, cause := h.sendProbe(target{deployment: h.router.Load().all[c.deployment], model: "m"}, service, "")
 			h.mu.Lock()
 			if len(h.received) != 1 || !strings.Contains(h.received[0].body, c.want) || cause != wantCause {
 				t.Errorf("%s, status %d: got %v and the cause %q, want %s and %q", c.api, code, h.received, cause, c.want, wantCause)

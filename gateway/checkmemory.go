@@ -15,7 +15,7 @@ const (
 // admitCheck waits for the memory that the target's guardrail service needs for a request. The pool
 // is not that of the bodies, which the waiting requests can fill. release can be called repeatedly.
 func (g *Gateway) admitCheck(x *exchange, t target) (release func(), _ *failure) {
-	if t.guardrail == nil {
+	if t.guard().guardrail == nil {
 		return func() {}, nil
 	}
 	size := checkBytesPerByte*int64(len(x.body)) + checkBytesPerValue*membudget.JSONValues(x.body)
@@ -23,7 +23,7 @@ func (g *Gateway) admitCheck(x *exchange, t target) (release func(), _ *failure)
 	size = min(size, bodyMemorySize(g.config.MaxRequestBytes)/3)
 	ticket := g.checkMemory.Reserve(x.r, string(x.caller.Agent[:]), size)
 	if ticket == nil {
-		// Another deployment may have no guardrail.
+		// Another deployment may have another guardrail.
 		return nil, &failure{final: true, Error: overloaded("This agent's running requests use its whole share of the memory for guardrail checks. Try again.")}
 	}
 	if len(x.body) >= largeAllocation {

@@ -15,7 +15,7 @@ import (
 )
 
 // A choice is a part of a request that selects a service tier, a region or a safeguard. The gateway
-// honors it, or else refuses it or logs that it is dropped.
+// honors it or refuses the request.
 
 const (
 	vertexTierHeader     = "X-Vertex-Ai-Llm-Shared-Request-Type"
@@ -42,16 +42,13 @@ var (
 	tierPattern    = regexp.MustCompile(`^[a-z][a-z_-]{0,31}$`)
 )
 
-// applyChoices refuses or logs each choice that the target cannot honor or price. If the target takes
+// applyChoices refuses a choice that the target cannot honor or price. If the target takes
 // the service tier in a header, it replaces x.request with a request for that tier.
 func (g *Gateway) applyChoices(x *exchange, t target) *wire.Error {
 	region := t.callRegion(x.request)
-	for _, choice := range t.droppedChoices(x, region) {
-		if t.recommended() {
-			return permanent(http.StatusBadRequest, "unsupported_option",
-				"Deployment %q cannot honor %s. Remove it, or ask the gateway's operator for a deployment that can.", t.Name, choice)
-		}
-		g.warnOnce("a caller's choice is dropped; defaults: recommended refuses such requests", "deployment", t.Name, "choice", choice)
+	if dropped := t.droppedChoices(x, region); len(dropped) > 0 {
+		return permanent(http.StatusBadRequest, "unsupported_option",
+			"Deployment %q cannot honor %s. Remove it, or ask the gateway's operator for a deployment that can.", t.Name, dropped[0])
 	}
 	if t.droppedProfile(x, region) == defaultProfile {
 		g.warnOnce("a caller's choice is dropped", "deployment", t.Name, "choice", profileChoice(defaultProfile, region))

@@ -3,7 +3,6 @@ package gateway
 import (
 	"cmp"
 	"fmt"
-	"log/slog"
 	"net/http"
 	"strings"
 	"testing"
@@ -41,7 +40,7 @@ func choiceBook(t *testing.T) *book {
 
 // choiceHarness has one deployment for each entry. Its provider counts 7 input tokens, and reports the
 // tier of the request's header.
-func choiceHarness(t *testing.T, aliases string, deployments ...string) (*harness, *strings.Builder) {
+func choiceHarness(t *testing.T, aliases string, deployments ...string) *harness {
 	t.Helper()
 	settings := "deployments:\n"
 	for i, d := range deployments {
@@ -58,9 +57,7 @@ func choiceHarness(t *testing.T, aliases string, deployments ...string) (*harnes
 		}
 	})
 	h.books.current.Store(choiceBook(t))
-	log := new(strings.Builder)
-	h.log = slog.New(slog.NewTextHandler(log, nil))
-	return h, log
+	return h
 }
 
 func TestTierHeadersAreHonored(t *testing.T) {
@@ -68,8 +65,7 @@ func TestTierHeadersAreHonored(t *testing.T) {
 		gemini, prompt = "/v1/models/gemini-3:generateContent", "{" + geminiPrompt + "}"
 		invoke         = "/model/us." + bedrockID + "/invoke"
 	)
-	h, _ := choiceHarness(t, "", "defaults: recommended, platform: vertex, project: p, region: global", "defaults: recommended, platform: bedrock, region: us-east-1")
-	lenient, _ := choiceHarness(t, "", "platform: vertex, project: p, region: global")
+	h := choiceHarness(t, "", "platform: vertex, project: p, region: global", "platform: bedrock, region: us-east-1")
 	for _, c := range []struct {
 		path, body     string
 		header         []string
@@ -95,9 +91,6 @@ func TestTierHeadersAreHonored(t *testing.T) {
 			if w.Code != http.StatusBadRequest || !strings.Contains(w.Body.String(), c.refusal) || len(h.reserved) > 0 {
 				t.Errorf("%+v: got %d %s and %d reservations", c, w.Code, w.Body, len(h.reserved))
 			}
-			if w := lenient.call(c.path, c.body, c.header...); w.Code != http.StatusOK || lenient.received[0].header.Get(vertexTierHeader) != "" {
-				t.Errorf("%+v without the defaults: got %d and the requests %v, want 200 and no tier header", c, w.Code, lenient.received)
-			}
 			continue
 		}
 		if w.Code != http.StatusOK || len(h.settled) != 1 {
@@ -111,7 +104,7 @@ func TestTierHeadersAreHonored(t *testing.T) {
 	}
 }
 
-func TestHeaderTierAppliesToOneDeployment(t *testing.T) {
+func TestFallbackDoesNotDropTheHeaderTier(t *testing.T) {
 	h := newHarness(t, `
 deployments:
   - {name: a, ENDPOINT, platform: bedrock, region: us-east-1, model: 'us.`+bedrockID+`'}
@@ -126,16 +119,12 @@ aliases: [{name: claude, deployments: [{name: a}, {name: b}]}]
 	})
 	h.books.current.Store(choiceBook(t))
 	w := h.call("/model/claude/invoke", invokeBody, bedrockTierHeader, "flex")
-	if w.Code != http.StatusOK || len(h.received) != 2 || len(h.settled) != 2 {
-		t.Fatalf("got %d %s after %v, want two attempts", w.Code, w.Body, h.received)
-	}
-	first, second := h.received[0].header.Get(bedrockTierHeader), h.received[1].header.Get(bedrockTierHeader)
-	if tier := h.settled[0].Dims["service_tier"] + h.settled[1].Dims["service_tier"]; first != "flex" || second != "" || tier != "" {
-		t.Errorf("sent the tiers %q and %q and charged %q, want flex for the first attempt only", first, second, tier)
+	if w.Code != http.StatusTooManyRequests || len(h.received) != 1 || h.received[0].header.Get(bedrockTierHeader) != "flex" {
+		t.Errorf("got %d %s after %v, want no attempt without the tier", w.Code, w.Body, h.received)
 	}
 }
 
-func TestDroppedChoiceIsRefusedOrLogged(t *testing.T) {
+func TestDroppedChoiceIsRefused(t *testing.T) {
 	const (
 		anthropic = "model: " + claudeName
 		bedrock   = "platform: bedrock, region: us-east-1, model: 'us." + bedrockID + "'"
@@ -153,7 +142,7 @@ func TestDroppedChoiceIsRefusedOrLogged(t *testing.T) {
 			{header: residencyHeader, value: "us", want: residencyHeader},
 			{path: "/v1/messages?service_tier=flex", want: "query parameter"},
 			{path: "/model/eu." + bedrockID + "/invoke", body: invokeBody, want: "eu."},
-			{path: callersModels + vertexID + ":rawPredict", body: vertexBody, want: "asia-east1"},
+			{path: strings.Replace(callersModels, "global", "asia-east1", 1) + vertexID + ":rawPredict", body: vertexBody, want: "asia-east1"},
 			{body: `{"speed":"fast",` + messages[1:], want: "speed"},
 			{body: `{"service_tier":"priority",` + messages[1:], want: "service_tier"},
 		},
@@ -165,24 +154,18 @@ func TestDroppedChoiceIsRefusedOrLogged(t *testing.T) {
 			{header: "Anthropic-Beta", value: "dangerous-tool-use-2026-09-03", want: "dangerous-tool-use"},
 		},
 	} {
-		strict, _ := choiceHarness(t, "", deployment+", defaults: recommended")
-		lenient, log := choiceHarness(t, "", deployment)
+		h := choiceHarness(t, "", deployment)
 		for _, c := range requests {
 			path, body, header := cmp.Or(c.path, "/v1/messages"), cmp.Or(c.body, messages), cmp.Or(c.header, "Accept")
-			if w := strict.call(path, body, header, c.value); w.Code != http.StatusBadRequest || !strings.Contains(w.Body.String(), c.want) || len(strict.reserved) > 0 {
-				t.Errorf("%+v: got %d %s and %d reservations", c, w.Code, w.Body, len(strict.reserved))
-			}
-			log.Reset()
-			lenient.call(path, body, header, c.value)
-			if w := lenient.call(path, body, header, c.value); w.Code != http.StatusOK || strings.Count(log.String(), "\n") != 1 || !strings.Contains(log.String(), c.want) {
-				t.Errorf("%+v without the defaults: got %d and the log %q, want 200 and one warning", c, w.Code, log)
+			if w := h.call(path, body, header, c.value); w.Code != http.StatusBadRequest || !strings.Contains(w.Body.String(), c.want) || len(h.reserved) > 0 {
+				t.Errorf("%+v: got %d %s and %d reservations", c, w.Code, w.Body, len(h.reserved))
 			}
 		}
 	}
 }
 
 func TestDefaultsOfClientsAreNotRefused(t *testing.T) {
-	h, _ := choiceHarness(t, "", "defaults: recommended, platform: vertex, project: p, region: europe-west1, allow_fields: [speed]")
+	h := choiceHarness(t, "", "platform: vertex, project: p, region: europe-west1, allow_fields: [speed]")
 	header := []string{
 		"Anthropic-Beta", "claude-code-20250219,mid-conversation-tool-changes-2026-07-01,effort-2025-11-24,dangerous-tool-use-2026-09-03,afk-mode-2026-01-31",
 		"Anthropic-Dangerous-Direct-Browser-Access", "true", "Anthropic-Routing-Hint", "a", "X-Codex-Routing-Hint", "model=m",
@@ -190,7 +173,7 @@ func TestDefaultsOfClientsAreNotRefused(t *testing.T) {
 		"X-Amzn-Bedrock-Accept", "*/*", "X-Amzn-Bedrock-Trace", "DISABLED", bedrockTierHeader, "default",
 	}
 	at := func(location string) string {
-		return strings.Replace(callersModels, "asia-east1", location, 1) + vertexID + ":rawPredict"
+		return strings.Replace(callersModels, "global", location, 1) + vertexID + ":rawPredict"
 	}
 	for path, body := range map[string]string{
 		at("global"): vertexBody, at("eu"): vertexBody, at("europe-west1"): `{"speed":"fast",` + vertexBody[1:],
@@ -208,8 +191,8 @@ func TestDefaultsOfClientsAreNotRefused(t *testing.T) {
 }
 
 func TestAliasFallsBackToTheCallersLocation(t *testing.T) {
-	const vertex = "defaults: recommended, platform: vertex, project: p, model: '" + vertexID + "', region: "
-	h, _ := choiceHarness(t, "aliases: [{name: claude, deployments: [{name: d0}, {name: d1}]}]", vertex+"europe-west2", vertex+"europe-west4")
+	const vertex = "platform: vertex, project: p, model: '" + vertexID + "', region: "
+	h := choiceHarness(t, "aliases: [{name: claude, deployments: [{name: d0}, {name: d1}]}]", vertex+"europe-west2", vertex+"europe-west4")
 	w := h.call("/v1/projects/p/locations/eu/publishers/anthropic/models/claude:rawPredict", vertexBody)
 	if w.Code != http.StatusOK || len(h.reserved) != 1 || h.reserved[0].Region != "europe-west4" {
 		t.Errorf("got %d %s and the reservations %v, want one in europe-west4", w.Code, w.Body, h.reserved)
@@ -217,9 +200,9 @@ func TestAliasFallsBackToTheCallersLocation(t *testing.T) {
 }
 
 func TestBetaFlagsRemovesFlag(t *testing.T) {
-	h, _ := choiceHarness(t, "", "beta_flags: [-a], model: "+claudeName, "beta_flags: [-a], platform: vertex, project: p, region: global, model: '"+vertexID+"'")
+	h := choiceHarness(t, "", "beta_flags: [-a], model: "+claudeName, "beta_flags: [-a], platform: vertex, project: p, region: global, model: '"+vertexID+"'")
 	for _, model := range []string{"d0", "d1"} {
-		if w := h.call(vertexModels+model+":rawPredict", vertexBody, "Anthropic-Beta", "a,b"); w.Code != http.StatusOK || h.received[0].header.Get("Anthropic-Beta") != "b" {
+		if w := h.call(callersModels+model+":rawPredict", vertexBody, "Anthropic-Beta", "a,b"); w.Code != http.StatusOK || h.received[0].header.Get("Anthropic-Beta") != "b" {
 			t.Errorf("%s: got %d and the requests %v, want only the flag b", model, w.Code, h.received)
 		}
 	}
@@ -242,7 +225,7 @@ func TestCallRegion(t *testing.T) {
 		{"", "https://proxy.example", "eu", claudeName, "us", "global"},
 		{"", "https://proxy.example", "", claudeName, "us", ""},
 		{"", "https://api.openai.com", "", "gpt-5.5", "", ""},
-		{"", "https://api.openai.com", "eu", "gpt-5.5", "", "eu"},
+		{"", "https://api.openai.com", "eu", "gpt-5.5", "", "global"},
 		{"", "https://eu.api.openai.com", "eu", "gpt-5.5", "", "eu+efta"},
 		{"", "https://mtls-us.api.openai.com", "", "gpt-5.5", "", "us"},
 		{"", "https://gb.api.openai.com", "uk", "gpt-5.5", "", "global"},
@@ -259,13 +242,6 @@ func TestCallRegion(t *testing.T) {
 		if got := to.callRegion(req); got != c.want || to.mayCount(req) != (c.geo != "US") {
 			t.Errorf("%+v: got %q, and counting is %t", c, got, to.mayCount(req))
 		}
-	}
-}
-
-func TestRecommendedDefaultsIgnoreLabelOfGlobalHost(t *testing.T) {
-	d := DeploymentConfig{Defaults: recommendedDefaults, URL: "https://api.openai.com/v1", Region: "eu"}
-	if got := (target{deployment: &deployment{DeploymentConfig: d}}).policyRegion(); got != "global" {
-		t.Errorf("got %q, want global", got)
 	}
 }
 

@@ -77,7 +77,7 @@ func TestCloudEmbeddings(t *testing.T) {
 	var answer, counted string
 	h := newHarness(t, `
 deployments:
-  - {name: bedrock, ENDPOINT, platform: bedrock, region: us-east-1}
+  - {name: bedrock, ENDPOINT, platform: bedrock, region: us-east-1, forward_unknown: false}
   - {name: text, ENDPOINT, platform: bedrock, region: us-east-1, model: amazon.titan-text-lite-v1, upstream_model: '`+profileARN+`'}
   - {name: developer, ENDPOINT, platform: gemini, model: gemini-embedding-001}
   - {name: vertex, ENDPOINT, platform: vertex, project: ours, region: global}

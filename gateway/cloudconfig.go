@@ -77,6 +77,9 @@ func (d *DeploymentConfig) completePlatform() error {
 		d.URL, p.provider, p.keyHeader, p.apis = base+"/anthropic/v1", "azure_ai", "X-Api-Key", []string{"messages"}
 	}
 	d.URL, d.Provider = cmp.Or(d.URL, d.platformURL()), cmp.Or(d.Provider, p.provider)
+	if d.Platform == "" {
+		d.Provider = cmp.Or(d.Provider, d.HostProvider())
+	}
 	if d.Credentials == "" {
 		d.KeyHeader = cmp.Or(d.KeyHeader, p.keyHeader)
 	}

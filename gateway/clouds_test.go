@@ -28,7 +28,7 @@ const (
 	vertexID   = "claude-haiku-4-5@20251001"
 
 	vertexModels  = "/v1/projects/ours/locations/us-east5/publishers/anthropic/models/"
-	callersModels = "/v1/projects/theirs/locations/asia-east1/publishers/anthropic/models/"
+	callersModels = "/v1/projects/theirs/locations/global/publishers/anthropic/models/"
 
 	claudePrompt = `"messages":[{"role":"user","content":"Hi <&>"}]`
 	claudeAnswer = `{"id":"msg_1","type":"message","content":[],"stop_reason":"end_turn","usage":{"input_tokens":7,"output_tokens":5}}`
@@ -216,7 +216,7 @@ func TestAliasFallsBackAcrossCloudsWithinRegions(t *testing.T) {
 		if w.Body.String() != asFrames(claudeEvents...) || w.Header().Get("Creto-Deployment") != "vertex" || w.Header().Get("X-Amzn-Errortype") != "" {
 			t.Fatalf("%s: got %d %v %q", c.name, w.Code, w.Header(), w.Body)
 		}
-		if len(h.received) != 2 || h.received[1].uri != vertexModels+vertexID+":streamRawPredict" {
+		if h.dropProbes(); len(h.received) != 2 || h.received[1].uri != vertexModels+vertexID+":streamRawPredict" {
 			t.Errorf("%s: the providers got %v", c.name, h.received)
 		}
 		if len(h.settled) != 2 || h.settled[0].Unresolved != c.held || h.settled[0].Cost != 0 || h.settled[1].Cost != 12 {
@@ -282,8 +282,8 @@ func TestProviderErrorsHaveTheCallersShape(t *testing.T) {
 }
 
 func TestOnlyGoogleWaivesInternalErrors(t *testing.T) {
-	h := newHarness(t, claudeDeployments, claudeModels, func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusInternalServerError) })
 	for to, held := range map[string]bool{"anthropic": true, "bedrock": true, "vertex": false} {
+		h := newHarness(t, claudeDeployments, claudeModels, func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusInternalServerError) })
 		path, body, _ := claudeRequest("anthropic", "", to, false)
 		if h.call(path, body); h.settled[0].Unresolved != held {
 			t.Errorf("%s: got %+v", to, h.settled[0])
@@ -325,16 +325,18 @@ func TestFailedBedrockStreamStaysHeld(t *testing.T) {
 		"bad checksum": {last[:len(last)-4] + "abcd", "api_error", "internalServerException", brokeOff},
 		"bad chunk":    {asFrames("not JSON"), "api_error", "internalServerException", brokeOff},
 	} {
-		h := newHarness(t, claudeDeployments, claudeModels, func(w http.ResponseWriter, _ *http.Request) {
+		provider := func(w http.ResponseWriter, _ *http.Request) {
 			w.Header().Set("Content-Type", eventstream.ContentType)
 			fmt.Fprint(w, asFrames(begun...), c.rest)
-		})
+		}
+		h := newHarness(t, claudeDeployments, claudeModels, provider)
 		path, body, _ := claudeRequest("anthropic", "", "bedrock", true)
 		got := h.call(path, body).Body.String()
 		if rest, ok := strings.CutPrefix(got, asEvents(begun...)+"event: error\n"); !ok || !strings.Contains(rest, c.errorType) ||
 			!strings.Contains(rest, c.message) || strings.Count(rest, "data:") != 1 || !h.settled[0].Unresolved {
 			t.Errorf("%s: got %q and %+v", name, got, h.settled[0])
 		}
+		h = newHarness(t, claudeDeployments, claudeModels, provider) // the first one has paused the model
 		path, body, _ = claudeRequest("bedrock", "", "bedrock", true)
 		w, want := h.call(path, body), asFrames(begun...)+asFrame(eventstream.Exception, c.exception, `{"message":"`+c.message+`"}`)
 		if s := h.settled[0]; w.Body.String() != want || !s.Unresolved || s.Response != saltedDigest(w, want) {
@@ -409,7 +411,7 @@ deployments:
 		cost             uint64
 	}{
 		{"/v1beta/models/developer:generateContent?fields=candidates", gemini, "/v1beta/models/gemini-3:generateContent", 12},
-		{"/v1beta1/projects/p/locations/l/publishers/google/models/developer:streamGenerateContent?alt=sse", gemini, "/v1beta/models/gemini-3:streamGenerateContent?alt=sse", 12},
+		{"/v1beta1/projects/p/locations/global/publishers/google/models/developer:streamGenerateContent?alt=sse", gemini, "/v1beta/models/gemini-3:streamGenerateContent?alt=sse", 12},
 		{"/v1beta/models/vertex:generateContent", gemini, "/v1beta1" + global + ":generateContent", 12},
 		{"/v1/publishers/google/models/vertex:countTokens", gemini, "/v1" + global + ":countTokens", 0},
 		{"/model/amazon.nova-pro-v1:0/converse", converse, "/model/amazon.nova-pro-v1%3A0/converse", 12},
@@ -492,7 +494,6 @@ func TestCallersCannotSelectGooglesBillingOptions(t *testing.T) {
 		{"/v1beta/models/gemini:generateContent", `{"contents":[{"parts":[{"text":"Hi"}]}]}`, models + "gemini-3:generateContent"},
 	} {
 		w := h.call(c.path+"?key=theirs&$userProject=theirs&api-version=theirs", c.body,
-			"X-Vertex-AI-LLM-Request-Type", "theirs",
 			"X-Goog-User-Project", "theirs", "X-Goog-Request-Params", "theirs")
 		if len(h.received) != 1 || h.received[0].uri != c.want || strings.Contains(fmt.Sprint(h.received[0]), "theirs") {
 			t.Errorf("%s: got %d %s, and the provider got %v", c.path, w.Code, w.Body, h.received)

@@ -33,15 +33,17 @@ type Config struct {
 	Admission       string             `yaml:"admission"`
 	MaxRequestBytes int64              `yaml:"max_request_bytes"`
 	Wait            time.Duration      `yaml:"wait"`
-	EarlyKeepAlives bool               `yaml:"early_keep_alives"`
 	OTLPEndpoint    string             `yaml:"otlp_endpoint"`
-	Defaults        string             `yaml:"defaults"` // for every deployment
 	Deployments     []DeploymentConfig `yaml:"deployments"`
 	Aliases         []AliasConfig      `yaml:"aliases"`
 
 	LabelRepositories bool `yaml:"label_repositories"`
 	// NoProvider starts the gateway without deployments or prices. It refuses every model call.
 	NoProvider bool `yaml:"no_provider"`
+
+	// Files from release 0.8 have these keys, which select what is now the only behavior.
+	Defaults        string `yaml:"defaults"`
+	EarlyKeepAlives bool   `yaml:"early_keep_alives"`
 
 	Node *Node `yaml:"-"` // nil for a separate gateway
 }
@@ -65,7 +67,7 @@ type ClusterConfig struct {
 // DeploymentConfig is one model, or every priced model, at one provider endpoint.
 type DeploymentConfig struct {
 	Name             string            `yaml:"name"`
-	Defaults         string            `yaml:"defaults"`
+	Defaults         string            `yaml:"defaults"` // ignored, as in Config
 	URL              string            `yaml:"url"`
 	Provider         string            `yaml:"provider"`
 	Model            string            `yaml:"model"`
@@ -138,7 +140,7 @@ const (
 	defaultContextWindow    = 1 << 20
 	defaultOutput           = 4096
 	defaultTemplateOverhead = 1024
-	defaultTimeout          = 10 * time.Minute
+	defaultTimeout          = time.Hour // the longest call that Anthropic's clients expect
 	maxTimeout              = kind.MaxCallTimeout / 2
 )
 
@@ -233,7 +235,7 @@ func (c *Config) complete() error {
 	case c.NoProvider && len(c.Deployments) > 0:
 		return errors.New("no_provider conflicts with deployments; remove one of them")
 	case !c.NoProvider && len(c.Deployments) == 0:
-		return errors.New("deployments is empty; add one with a name, a url and defaults: recommended")
+		return errors.New("deployments is empty; add one with a name and a url")
 	}
 	models := map[string]string{} // by deployment
 	for i := range c.Deployments {
@@ -245,6 +247,11 @@ func (c *Config) complete() error {
 			return fmt.Errorf("deployment %q: %w", d.Name, err)
 		}
 		models[d.Name] = d.Model
+	}
+	// Nodes must start with the file from release 0.8's setup, whose next run asks for the providers.
+	fromOldSetup := c.Node != nil && c.Defaults != ""
+	if unknown := UnknownProviders(c.Deployments); len(unknown) > 0 && !fromOldSetup {
+		return fmt.Errorf("deployment %q: %w", c.Deployments[unknown[0]].Name, ErrUnknownProvider)
 	}
 	for i, a := range c.Aliases {
 		if slices.ContainsFunc(c.Aliases[:i], func(b AliasConfig) bool { return b.Name == a.Name }) {
@@ -274,8 +281,6 @@ func (d *DeploymentConfig) Complete() error {
 		return errors.New("url must not contain credentials; use key_file or key_env")
 	case !namePattern.MatchString(d.Name) || slices.ContainsFunc([]string{d.Provider, d.Model, d.Region}, func(s string) bool { return s != "" && !namePattern.MatchString(s) }):
 		return errors.New("name, provider, model and region must be 1 to 128 ASCII characters without spaces")
-	case d.Defaults != "" && !d.recommended():
-		return fmt.Errorf("defaults %q is unknown; the only value is recommended", d.Defaults)
 	case d.UpstreamModel != "" && d.Model == "":
 		return errors.New("upstream_model needs model, the name in the price book")
 	case d.KeyFile != "" && d.KeyEnv != "":

@@ -1,9 +1,7 @@
 package gateway
 
 import (
-	"cmp"
 	"reflect"
-	"time"
 
 	"go.yaml.in/yaml/v3"
 
@@ -11,29 +9,22 @@ import (
 	"github.com/creto-systems/creto/internal/textfile"
 )
 
-const recommendedDefaults = "recommended"
-
-// RecommendedDeployment returns the settings of `defaults: recommended`, which `creto dev` uses too.
-// A deployment must ask for them, because they would change how an existing file behaves.
-func RecommendedDeployment() *DeploymentConfig {
+// DefaultDeployment returns the defaults that an explicit false, 0 or "" overrides.
+func DefaultDeployment() *DeploymentConfig {
 	return &DeploymentConfig{
-		Defaults:       recommendedDefaults,
 		CountTokens:    true,
 		FitOutput:      true,
 		ForwardUnknown: true,
+		HostedSearch:   true,
 		ImageTokens:    50_000, // above the largest known image, 48,169 tokens
 		LimitField:     "auto",
+		OwnModelsOnly:  true,
 		SearchTokens:   20_000,
-		Timeout:        time.Hour, // the longest call that Anthropic's clients expect
 		UnbilledErrors: true,
 	}
 }
 
-// recommended reports whether the deployment has `defaults: recommended`.
-func (d *DeploymentConfig) recommended() bool { return d.Defaults == recommendedDefaults }
-
-// applyDefaults fills in the recommended settings that the file omits. It needs the file's keys,
-// because an explicit false or 0 overrides a default.
+// applyDefaults fills in the settings that the file omits.
 func (c *Config) applyDefaults(file []byte) error {
 	text, err := textfile.Decode("", file)
 	if err != nil {
@@ -43,7 +34,7 @@ func (c *Config) applyDefaults(file []byte) error {
 	if err := yaml.Unmarshal(text, &written); err != nil {
 		return err
 	}
-	defaults := reflect.ValueOf(RecommendedDeployment()).Elem()
+	defaults := reflect.ValueOf(DefaultDeployment()).Elem()
 	next := 0
 	for _, keys := range written.Deployments {
 		if keys == nil { // the decoder skipped this empty entry
@@ -53,16 +44,12 @@ func (c *Config) applyDefaults(file []byte) error {
 		if _, ok := keys["guardrail"]; ok && d.Guardrail == nil {
 			d.Guardrail = new(guardrail.Config) // Complete refuses it, so that prompts do not go unchecked by mistake
 		}
-		d.Defaults = cmp.Or(d.Defaults, c.Defaults)
-		if next++; !d.recommended() {
-			continue
-		}
+		next++
 		for field, value := range defaults.Fields() {
-			if keys[field.Tag.Get("yaml")] == nil {
+			if !value.IsZero() && keys[field.Tag.Get("yaml")] == nil {
 				reflect.ValueOf(d).Elem().FieldByIndex(field.Index).Set(value)
 			}
 		}
 	}
-	c.Defaults = "" // a reload takes it from the deployments
 	return nil
 }

@@ -1,57 +1,65 @@
 package gateway
 
 import (
+	"errors"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 )
 
-func TestRecommendedDefaults(t *testing.T) {
+func TestDefaults(t *testing.T) {
 	config, err := loadConfig(t, `deployments:
-  - {name: old, url: 'http://a'}
+  - &plain {name: plain, url: 'https://api.groq.com/openai/v1'}
   -
-  - &new {name: new, url: 'http://a', defaults: recommended}
-  - {<<: *new, name: own, fit_output: false, search_tokens: 0, timeout: 5m}
+  - {<<: *plain, name: own, provider: ours, fit_output: false, hosted_search: false, own_models_only: false, search_tokens: 0, timeout: 5m}
 `)
-	if err != nil {
-		t.Fatal(err)
-	}
+	check(t, err)
 	type settings struct {
-		fit, count     bool
-		search, images uint64
-		timeout        time.Duration
+		provider                      string
+		fit, count, searches, ownOnly bool
+		search, images                uint64
+		timeout                       time.Duration
 	}
 	for i, want := range []settings{
-		{false, false, 0, 0, 10 * time.Minute},
-		{true, true, 20_000, 50_000, time.Hour},
-		{false, true, 0, 50_000, 5 * time.Minute},
+		{"groq", true, true, true, true, 20_000, 50_000, time.Hour},
+		{"ours", false, true, false, false, 0, 50_000, 5 * time.Minute},
 	} {
 		d := config.Deployments[i]
-		if got := (settings{d.FitOutput, d.CountTokens, d.SearchTokens, d.ImageTokens, d.Timeout}); got != want {
+		if got := (settings{d.Provider, d.FitOutput, d.CountTokens, d.HostedSearch, d.OwnModelsOnly, d.SearchTokens, d.ImageTokens, d.Timeout}); got != want {
 			t.Errorf("%s: got %+v, want %+v", d.Name, got, want)
 		}
 	}
 }
 
-func TestDefaultsForEveryDeployment(t *testing.T) {
-	config, err := loadConfig(t, "defaults: recommended\ndeployments: [{name: a, url: 'http://a'}]")
-	if err != nil || !config.Deployments[0].recommended() || !config.Deployments[0].FitOutput {
+func TestFilesOfRelease8Load(t *testing.T) {
+	config, err := loadConfig(t, "defaults: recommended\nearly_keep_alives: true\n"+
+		"deployments: [{name: a, url: 'http://a', defaults: recommended, hosted_search: true, own_models_only: true}]")
+	if err != nil || !config.Deployments[0].FitOutput {
 		t.Errorf("got %+v, %v", config, err)
 	}
 }
 
-func TestUnknownDefaultsAreRefused(t *testing.T) {
-	_, err := loadConfig(t, "deployments: [{name: a, url: 'http://a', defaults: recomended}]")
-	if err == nil || !strings.Contains(err.Error(), "the only value is recommended") {
-		t.Errorf("got %v, want an error that names the value", err)
+func TestUnknownProvidersAreRefusedUnlessSetupWroteThem(t *testing.T) {
+	const deployments = "deployments: [{name: a, url: 'http://a'}, {name: b, url: 'http://b'}]"
+	if _, err := loadConfig(t, deployments); !errors.Is(err, ErrUnknownProvider) {
+		t.Errorf("got %v, want a request for the provider", err)
+	}
+	path := filepath.Join(t.TempDir(), "gateway.yaml")
+	for header, want := range map[string]error{"": ErrUnknownProvider, "defaults: recommended\n": nil} {
+		check(t, os.WriteFile(path, []byte(header+deployments), 0o600))
+		if _, err := LoadNodeConfig(path, Node{}); !errors.Is(err, want) {
+			t.Errorf("%q in a node: got %v, want %v", header, err, want)
+		}
 	}
 }
 
-func TestStarterUsesRecommendedDefaults(t *testing.T) {
+func TestStarterExampleLoads(t *testing.T) {
 	_, example, _ := strings.Cut(string(StarterConfig(nil)), "#\n# ")
 	example, _, _ = strings.Cut(example, "#     model_limits")
 	config, err := loadConfig(t, strings.ReplaceAll(example, "\n# ", "\n"))
-	if err != nil || !config.Deployments[0].FitOutput {
+	if err != nil || config.Deployments[0].Provider != "openai" {
 		t.Errorf("got %+v, %v", config, err)
 	}
 }

@@ -54,8 +54,7 @@ type deployment struct {
 	source    cloudauth.Source
 	guardrail *guardrail.Service // nil without one
 
-	backoff  outage.Backoff  // without the recommended defaults
-	services outage.Services // with them
+	services outage.Services
 
 	answered    atomic.Bool // since the deployment was loaded
 	failures    atomic.Int64

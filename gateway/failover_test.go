@@ -64,6 +64,7 @@ func TestAliasFallsBackUnlessTheRequestIsAtFault(t *testing.T) {
 			})
 			w := h.call("/v1/messages", `{"model":"ordered","max_tokens":9,"stream":true,"messages":[{"role":"user","content":"Hi"}]}`)
 			body := w.Body.String()
+			h.dropProbes()
 			if fellBack := len(h.received) == 2; fellBack != test.fallsBack {
 				t.Fatalf("got %d requests and the response %s", len(h.received), body)
 			}

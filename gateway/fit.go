@@ -6,7 +6,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/creto-systems/creto/gateway/outage"
 	"github.com/creto-systems/creto/gateway/wire"
 )
 
@@ -23,15 +22,14 @@ const (
 // fittedOutput returns the highest output limit, up to limit, that holds no more than its share of a
 // remaining budget. It returns at least 1; package wire applies the real minimum.
 //
-// Each of the caller's recent unresolved failures divides the share again, because the next call is
-// likely to leave its hold behind too.
-func (q *quote) fittedOutput(limit, remaining uint64, failures int) uint64 {
+// While the service is unsteady, the share is divided again, because the call may leave its hold behind.
+func (q *quote) fittedOutput(limit, remaining uint64, unsteady bool) uint64 {
 	input, err := q.cost(q.bounds.Input, 0)
 	if err != nil || limit == 0 || input >= remaining {
 		return 1
 	}
 	share := (remaining - input) / outputShare
-	for range min(failures, outage.PauseAfter) {
+	if unsteady {
 		share /= outputShare
 	}
 	most, perToken := input+share, (q.bounds.Output+limit-1)/limit

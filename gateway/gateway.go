@@ -72,7 +72,6 @@ func Start(ctx context.Context, c *Config, log *slog.Logger) (_ *Gateway, err er
 		return nil, err
 	}
 	g.router.Store(routes)
-	g.warnUnknownProviders(c)
 	running, stop := context.WithCancel(context.WithoutCancel(ctx))
 	g.stop = stop
 	g.upstream, g.cancelUpstream = context.WithCancel(running)

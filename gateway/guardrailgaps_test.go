@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"cmp"
 	"context"
 	"encoding/base64"
 	"encoding/json"
@@ -20,15 +21,21 @@ func documentMessage(mediaType, content string) string {
 func TestGuardrailReadsFilesOrSaysSo(t *testing.T) {
 	url, _ := startGuardrail(t)
 	pdf := documentMessage("application/pdf", "%PDF-1.7"+strings.Repeat("\x00\xff", 50))
+	png := documentMessage("image/png", "\x89PNG\r\n\x1a\n"+strings.Repeat("\x00", 60))
+	linked := `{"model":"m","max_tokens":9,"messages":[{"role":"user","content":[{"type":"image","source":{"type":"url","url":"https://example.com/a.png"}}]}]}`
 	for _, c := range []struct{ setting, body, verdict, unchecked, message string }{
 		{"", documentMessage("application/vnd.ms-excel", "M\xfcller,"+testCard), "blocked", "", "The cause is in messages[1]."},
-		{"", pdf, "passed_partial", "file", ""},
-		{"image", pdf, "passed_partial", "file", ""},
-		{"image, file", pdf, "blocked_unreadable", "file", `messages[1] has content of the kind \"file\"`},
-		{"file", documentMessage("application/vnd.ms-excel", "M\xfcller,1"), "passed", "", ""},
+		{"", pdf, "blocked_unreadable", "file", `messages[1] has content of the kind \"file\"`},
+		{"", png, "blocked_unreadable", "image", `messages[1] has content of the kind \"image\"`},
+		{"", linked, "blocked_unreadable", "remote", `content of the kind \"remote\"`},
+		{"[]", pdf, "passed_partial", "file", ""},
+		{"[file, remote]", png, "passed_partial", "image", ""},
+		{"[image]", pdf, "passed_partial", "file", ""},
+		{"[image, file]", pdf, "blocked_unreadable", "file", `messages[1] has content of the kind \"file\"`},
+		{"[file]", documentMessage("application/vnd.ms-excel", "M\xfcller,1"), "passed", "", ""},
 	} {
 		h := newHarness(t, "deployments: [{name: a, ENDPOINT, model: m, guardrail: {name: dlp, url: '"+url+
-			"', on_failure: allow, block_unchecked: ["+c.setting+"]}}]", []string{"m"}, serveClaude(false))
+			"', on_failure: allow, block_unchecked: "+cmp.Or(c.setting, "null")+"}}]", []string{"m"}, serveClaude(false))
 		for range 2 { // the second time, the service has passed the texts
 			w := h.call("/messages/count_tokens", c.body)
 			if sent := len(h.received) > 0; sent != (c.message == "") || !strings.Contains(w.Body.String(), c.message) {
@@ -71,12 +78,12 @@ func TestBedrockRecordsWhatItDoesNotCheck(t *testing.T) {
 		_, _ = io.WriteString(w, `{"stopReason":"end_turn","usage":{"inputTokens":7,"outputTokens":5}}`)
 	}
 	const request = `{"system":[{"text":"S"}],` + converseFields + `}`
-	h := newHarness(t, guardedBedrock, claudeModels, answer)
+	h := newHarness(t, strings.Replace(guardedBedrock, "bedrock_id", "block_unchecked: [tools], bedrock_id", 1), claudeModels, answer)
 	h.call("/model/b/converse", request)
 	h.wantDims("bedrock_guardrail", "abc:2:passed_partial")
 	h.wantDims("bedrock_guardrail_unchecked", "system")
 
-	h = newHarness(t, strings.Replace(guardedBedrock, "bedrock_id", "block_unchecked: [system], bedrock_id", 1), claudeModels, answer)
+	h = newHarness(t, guardedBedrock, claudeModels, answer)
 	if w := h.call("/model/b/converse", request); !strings.Contains(w.Body.String(), "The cause is in system.") || len(h.received) > 0 {
 		t.Errorf("got %d %s, want a refusal that names the system prompt", w.Code, w.Body)
 	}

@@ -45,7 +45,8 @@ func (d *DeploymentConfig) newGuardrail() (*guardrail.Service, error) {
 // screen returns the verdict of the target's guardrail service, which it asks once for each attempt.
 // The service gets the prompt, so policy must have allowed the call. call is 0 before the reservation.
 func (g *Gateway) screen(ctx context.Context, x *exchange, t target, call uint64) guardrail.Verdict {
-	if t.guardrail == nil {
+	service := t.guard().guardrail
+	if service == nil {
 		return guardrail.Passed
 	}
 	if x.screened != nil {
@@ -59,13 +60,13 @@ func (g *Gateway) screen(ctx context.Context, x *exchange, t target, call uint64
 		if p.Session, _ = x.labels(); call != 0 {
 			p.Call = strconv.FormatUint(call, 10)
 		}
-		r = t.guardrail.Check(ctx, p)
+		r = service.Check(ctx, p)
 	}
 	if r.Err != nil && ctx.Err() == nil {
 		// An error of the connection can quote a malformed response.
-		g.log.Warn("guardrail failed", "guardrail", t.guardrail.Name, "deployment", t.Name, "call", call, "verdict", r.Verdict, "cause", guardrailCause(r.Err))
+		g.log.Warn("guardrail failed", "guardrail", service.Name, "deployment", t.Name, "call", call, "verdict", r.Verdict, "cause", guardrailCause(r.Err))
 	}
-	g.telemetry.Guardrail(t.Name, t.guardrail.Name, string(r.Verdict), r.Duration)
+	g.telemetry.Guardrail(t.Name, service.Name, string(r.Verdict), r.Duration)
 	x.screened = &r
 	return r.Verdict
 }
@@ -78,13 +79,13 @@ func guardrailCause(err error) string {
 }
 
 // applyGuardrail settles a call at zero unless its guardrail service allows it. No other deployment
-// is then tried, because that one may have no guardrail.
+// is then tried, because that one may have another guardrail.
 func (a *attempt) applyGuardrail(ctx context.Context) *failure {
 	verdict := a.g.screen(ctx, a.exchange, a.target, a.grant.id)
 	if verdict.Allows() {
 		return nil
 	}
-	name, r := a.target.guardrail.Name, a.screened
+	name, r := a.target.guard().guardrail.Name, a.screened
 	e := permanent(http.StatusBadRequest, "guardrail_blocked", "Guardrail %q blocked this request, and the provider did not receive it. ", name)
 	switch verdict {
 	case guardrail.Failed:
@@ -107,6 +108,10 @@ func (a *attempt) applyGuardrail(ctx context.Context) *failure {
 // requireBedrockGuardrail refuses a request to which Bedrock would not apply the target's
 // guardrail as the operator requires.
 func (t target) requireBedrockGuardrail(x *exchange) *failure {
+	if t.Guardrail == nil && t.guard().Guardrail.HasBedrock() {
+		return &failure{Error: permanent(http.StatusBadRequest, "unsupported_option",
+			"Deployment %q is a fallback of %q, whose Bedrock guardrail it cannot apply. Ask the gateway's operator to give it a guardrail.", t.Name, t.guardedBy.Name)}
+	}
 	if !t.Guardrail.HasBedrock() {
 		return nil
 	}
@@ -118,10 +123,10 @@ func (t target) requireBedrockGuardrail(x *exchange) *failure {
 		return &failure{final: true, Error: permanent(http.StatusBadRequest, "guardrail_required",
 			"Deployment %q applies its own Bedrock guardrail to the whole request. Remove %s.", t.Name, option)}
 	}
-	if c := t.Guardrail; !c.HasService() && len(c.BlockUnchecked) > 0 { // otherwise the setting is about the service
+	if c := t.Guardrail; !c.HasService() { // otherwise the setting is about the service
 		if kind, part := c.Forbidden(x.request.BedrockGaps()); kind != "" {
 			return &failure{final: true, Error: permanent(http.StatusBadRequest, "guardrail_required",
-				"Deployment %q blocks content of the kind %q, which its Bedrock guardrail cannot check. The cause is in %s.", t.Name, kind, part)}
+				"Deployment %q blocks content of the kind %q, which its Bedrock guardrail cannot check. The cause is in %s. Remove it, or ask the gateway's operator to set block_unchecked without that kind.", t.Name, kind, part)}
 		}
 	}
 	return nil
@@ -131,7 +136,7 @@ func (t target) requireBedrockGuardrail(x *exchange) *failure {
 // the prompt.
 func (a *attempt) recordGuardrails() {
 	if a.screened != nil {
-		a.setDim(dim.Service, dim.Value(a.target.guardrail.Name, string(a.screened.Verdict)))
+		a.setDim(dim.Service, dim.Value(a.target.guard().guardrail.Name, string(a.screened.Verdict)))
 		a.recordGaps(dim.Service, a.screened.Gaps)
 	}
 	if c := a.target.Guardrail; c.HasBedrock() && a.posted {

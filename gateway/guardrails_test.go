@@ -61,7 +61,6 @@ func (h *harness) wantDims(name string, want ...string) {
 func TestGuardrailBlocksEveryRoute(t *testing.T) {
 	url, _ := startGuardrail(t)
 	h := newHarness(t, strings.ReplaceAll(`
-defaults: recommended
 deployments:
   - {name: a, ENDPOINT, GUARDRAIL, model: m, apis: [chat, responses, embeddings, messages, converse, generate_content]}
   - {name: unguarded, ENDPOINT, model: m, apis: [chat, responses, embeddings, messages, converse, generate_content]}
@@ -120,8 +119,8 @@ func TestEachDeploymentAppliesItsGuardrail(t *testing.T) {
 	url, asked := startGuardrail(t)
 	h := newHarness(t, strings.ReplaceAll(`
 deployments:
-  - {name: denied, ENDPOINT, model: m, region: far, guardrail: {name: far, url: 'SERVICE'}}
   - {name: plain, ENDPOINT, model: m, platform: vertex, project: p, region: global}
+  - {name: denied, ENDPOINT, model: m, region: far, guardrail: {name: far, url: 'SERVICE'}}
   - {name: first, ENDPOINT, model: m, platform: vertex, project: p, region: global, guardrail: {name: one, url: 'SERVICE', on_failure: allow}}
   - {name: second, ENDPOINT, model: m, guardrail: {name: two, url: 'SERVICE', on_failure: allow}}
 `, "SERVICE", url), []string{"m"}, func(w http.ResponseWriter, r *http.Request) {
@@ -258,7 +257,7 @@ func TestBedrockAppliesTheGuardrail(t *testing.T) {
 		if answer = c.answer; converse {
 			fields = converseFields
 		}
-		if w := h.call("/model/b/"+c.action, "{"+fields+"}", "X-Amzn-Bedrock-GuardrailVersion", "DRAFT"); w.Code != 200 {
+		if w := h.call("/model/b/"+c.action, "{"+fields+"}"); w.Code != 200 {
 			t.Fatalf("%s: got %d %s", c.action, w.Code, w.Body)
 		}
 		got := h.received[0]

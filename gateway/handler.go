@@ -299,6 +299,7 @@ func (g *Gateway) route(x *exchange) *failure {
 	routes, b := g.router.Load(), g.books.current.Load()
 	members := routes.members(x.api, x.request.Model, x.route.Platform.HostsClaude())
 	members = routes.orByUpstreamModel(b.servers(members), x.api, x.request.Model, b)
+	routes.inheritGuardrails(members)
 	if x.request.WarmsCache() && len(members) > 0 {
 		if members = slices.DeleteFunc(members, func(m member) bool { return !m.runsClaude() }); len(members) == 0 {
 			return &failure{Error: permanent(http.StatusBadRequest, "invalid_request", "max_tokens must be at least 1 for model %.128q. Only Claude accepts 0.", x.request.Model)}

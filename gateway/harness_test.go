@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -70,7 +71,7 @@ func newHarness(t testing.TB, settings string, models []string, provider http.Ha
 	c.Wait = time.Minute
 
 	g := &Gateway{config: c, log: slog.New(slog.DiscardHandler), bodyMemory: newBodyMemory(c.MaxRequestBytes), upstream: t.Context(), idKey: make([]byte, 32)}
-	h.Gateway = g
+	h.Gateway, g.client = g, harnessConn{h: h}
 	routes, err := newRouter(c)
 	check(t, err)
 	g.router.Store(routes)
@@ -114,11 +115,15 @@ func check(t testing.TB, err error) {
 	}
 }
 
-// harnessConn submits events to the harness. It serves no other RPC.
+// harnessConn submits events to the harness. Every read gets an empty answer, so no budget is tight.
 type harnessConn struct {
 	grpc.ClientConnInterface
 	h *harness
 }
+
+func (harnessConn) Invoke(context.Context, string, any, any, ...grpc.CallOption) error { return nil }
+
+func (harnessConn) Close() error { return nil }
 
 func (c harnessConn) Submit(_ context.Context, req *cretov1.SubmitRequest) (results []*creto.Result, _ error) {
 	for _, payload := range req.GetEnvelopes()[0].GetPayloads() {
@@ -166,6 +171,13 @@ func (h *harness) call(path, body string, header ...string) *httptest.ResponseRe
 		h.t.Errorf("the caller received the provider's key: %s", w.Body)
 	}
 	return w
+}
+
+// dropProbes removes the gateway's own calls from those that the provider has received.
+func (h *harness) dropProbes() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.received = slices.DeleteFunc(h.received, func(r received) bool { return strings.Contains(r.body, "Say OK.") })
 }
 
 func (h *harness) awaitSettlements() {

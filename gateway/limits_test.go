@@ -57,7 +57,7 @@ func TestDefaultOutputLimit(t *testing.T) {
 		h := newHarness(t, "deployments: [{name: d, ENDPOINT, "+c.settings+"}]", []string{c.model}, http.NotFound)
 		d, err := newDeployment(h.config.Deployments[0])
 		check(t, err)
-		if got := (target{d, c.model}).limitsFor(nil).DefaultOutput; got != c.want {
+		if got := (target{deployment: d, model: c.model}).limitsFor(nil).DefaultOutput; got != c.want {
 			t.Errorf("%+v: got %d", c, got)
 		}
 	}

@@ -24,7 +24,7 @@ func TestOnlyProviderFailuresPause(t *testing.T) {
 }
 
 func TestUnpricedModelIsNotProbed(t *testing.T) {
-	h := newHarness(t, "deployments: [{name: d, ENDPOINT, defaults: recommended}]", []string{"other"}, nil)
+	h := newHarness(t, "deployments: [{name: d, ENDPOINT}]", []string{"other"}, nil)
 	h.failures.Add(outage.FailedCall{ID: 1, At: time.Now()})
 	w := h.call("/v1/chat/completions", shortChat)
 	if known := &h.router.Load().all[0].services; !strings.Contains(w.Body.String(), "model_not_priced") || len(h.received) > 0 || !reflect.ValueOf(known).Elem().IsZero() {

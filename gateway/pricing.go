@@ -3,7 +3,6 @@ package gateway
 import (
 	"cmp"
 	"errors"
-	"fmt"
 	"net/http"
 	"slices"
 
@@ -77,28 +76,19 @@ var (
 )
 
 // applyPricedChoices refuses a tier, speed or region that the book would charge at the standard price.
-// Without the recommended defaults it only warns, and does not send such a tier in a header.
 func (g *Gateway) applyPricedChoices(x *exchange, t target) *wire.Error {
 	request := x.request
 	if tier := t.headerTier(x); tier != "" {
 		request = request.WithHeaderTier(tier)
 	}
 	missing := g.books.current.Load().unpricedChoices(t, request)
-	if len(missing) > 0 && t.recommended() && g.refreshBook(x.r.Context(), x.start) == nil {
+	if len(missing) > 0 && g.refreshBook(x.r.Context(), x.start) == nil {
 		missing = g.books.current.Load().unpricedChoices(t, request)
 	}
-	for _, d := range missing {
-		choice := fmt.Sprintf("%s %.64q of model %q", d.Name, d.Value, t.model)
-		if t.recommended() {
-			return permanent(http.StatusBadRequest, "model_not_priced",
-				"Price book %q has no price for %s. An administrator can import a newer price list or add a charge with that %s. If it costs no more, the gateway's operator can list %[3]s in allow_fields for deployment %q.",
-				g.books.current.Load().ID, choice, d.Name, t.Name)
-		}
-		g.warnOnce("the price book has no price for a choice, so the standard price applies; import a newer price list or add a charge",
-			"deployment", t.Name, "choice", choice)
-		if d.Name == kind.DimServiceTier {
-			request = x.request
-		}
+	if len(missing) > 0 {
+		return permanent(http.StatusBadRequest, "model_not_priced",
+			"Price book %q has no price for %s %.64q of model %q. An administrator can import a newer price list or add a charge with that %[2]s. If it costs no more, the gateway's operator can list %[2]s in allow_fields for deployment %[5]q.",
+			g.books.current.Load().ID, missing[0].Name, missing[0].Value, t.model, t.Name)
 	}
 	x.request = request
 	return nil

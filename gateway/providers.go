@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"cmp"
+	"errors"
 	"maps"
 	"net/url"
 	"slices"
@@ -61,8 +62,7 @@ func UnknownProviders(deployments []DeploymentConfig) (indexes []int) {
 	for i, d := range deployments {
 		competes := func(other DeploymentConfig) bool {
 			sharesAPI := slices.ContainsFunc(d.APIs, func(api string) bool { return slices.Contains(other.APIs, api) })
-			yields := d.OwnModelsOnly && other.routingProvider() != ""
-			return other.Model == "" && other.URL != d.URL && sharesAPI && !yields
+			return other.Model == "" && other.URL != d.URL && sharesAPI && other.routingProvider() == ""
 		}
 		if d.Model == "" && d.routingProvider() == "" && slices.ContainsFunc(deployments, competes) {
 			indexes = append(indexes, i)
@@ -71,11 +71,9 @@ func UnknownProviders(deployments []DeploymentConfig) (indexes []int) {
 	return indexes
 }
 
-func (g *Gateway) warnUnknownProviders(c *Config) {
-	for _, i := range UnknownProviders(c.Deployments) {
-		g.log.Warn("a deployment can get prompts for other providers' models; set its provider or its model", "deployment", c.Deployments[i].Name)
-	}
-}
+// ErrUnknownProvider describes a deployment that [UnknownProviders] returns.
+var ErrUnknownProvider = errors.New("its url does not say whose models it serves, so it can get prompts meant for another provider; " +
+	"add provider (such as anthropic or openai), or model for a self-hosted model")
 
 // openAIName matches the names of OpenAI's models at OpenAI.
 var openAIName = regexp.MustCompile(`^(ft:|gpt-[0-9]|o[0-9]|chatgpt-|codex-|text-embedding-(3|ada))`)
@@ -165,8 +163,8 @@ func (b *book) listsElsewhere(model string) bool {
 	return listed && (strings.Contains(model, "/") || !slices.Contains(names, model))
 }
 
-// servers removes the members without a model that would only receive the prompt. Without
-// own_models_only, a member stays if it could be the proxy or fallback that its operator intended.
+// servers removes the members without a model that would only receive the prompt. With
+// own_models_only: false, a member stays if it could be the proxy or fallback that its operator intended.
 func (b *book) servers(members []member) []member {
 	hasOwner := slices.ContainsFunc(members, func(m member) bool { return m.Model == "" && b.ownership(m.target) == ownModel })
 	return slices.DeleteFunc(members, func(m member) bool {

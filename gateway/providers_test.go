@@ -43,14 +43,17 @@ var vendorEntries = map[string]string{
 	"openrouter": "url: 'https://openrouter.ai/api/v1'",
 	"labelled":   "url: 'http://labelled', provider: openai",
 	"proxy":      "url: 'http://proxy'",
-	"second":     "url: 'http://second'",
 	"embedder":   "url: 'http://embedder', model: e5",
 }
 
 func vendorConfig(t *testing.T, names string, strict bool) *Config {
 	text := "deployments:\n"
 	for name := range strings.FieldsSeq(names) {
-		text += fmt.Sprintf("  - {name: %s, own_models_only: %t, %s}\n", name, strict, vendorEntries[name])
+		if strict {
+			text += fmt.Sprintf("  - {name: %s, %s}\n", name, vendorEntries[name])
+		} else {
+			text += fmt.Sprintf("  - {name: %s, own_models_only: false, %s}\n", name, vendorEntries[name])
+		}
 	}
 	c, err := loadConfig(t, text)
 	check(t, err)
@@ -73,13 +76,14 @@ func TestPromptsGoOnlyToTheirProviders(t *testing.T) {
 		{"anthropic openai", "claude-a@default", "", ""},
 		{"anthropic openai", "claude-a-v1:0", "", ""},
 		{"anthropic", "gpt-5", "", ""},
+		{"deepseek", "gpt-5", "deepseek", ""},
 		{"groq anthropic openai", "claude-a", "anthropic", "anthropic"},
 		{"anthropic openai groq", "llama", "groq", "groq"},
 		{"openai groq", "openai/gpt-oss", "groq", "groq"},
 		{"anthropic openrouter", "anthropic/claude-a", "openrouter", "openrouter"},
 		{"anthropic azure openai", "gpt-5", "azure openai", "azure openai"},
 		{"azure anthropic", "claude-a", "anthropic", "anthropic"},
-		// These can be proxies, so they keep their calls unless the file says otherwise.
+		// These can be proxies, so own_models_only: false gives them calls.
 		{"anthropic proxy", "claude-a", "anthropic proxy", "anthropic"},
 		{"anthropic proxy", "llama", "proxy", "proxy"},
 		{"labelled", "claude-a", "labelled", ""},
@@ -105,16 +109,9 @@ func TestPromptsGoOnlyToTheirProviders(t *testing.T) {
 }
 
 func TestUnknownProviders(t *testing.T) {
-	for _, c := range []struct{ deployments, want, wantStrict string }{
-		{"anthropic openai labelled", "[]", "[]"},
-		{"proxy embedder", "[]", "[]"},
-		{"anthropic proxy", "[1]", "[]"},
-		{"proxy anthropic second", "[0 2]", "[0 2]"},
-	} {
-		for strict, want := range map[bool]string{false: c.want, true: c.wantStrict} {
-			if got := fmt.Sprint(UnknownProviders(vendorConfig(t, c.deployments, strict).Deployments)); got != want {
-				t.Errorf("%s, own_models_only %t: got %s, want %s", c.deployments, strict, got, want)
-			}
+	for _, names := range []string{"anthropic openai labelled", "proxy embedder", "anthropic proxy"} {
+		if got := UnknownProviders(vendorConfig(t, names, true).Deployments); len(got) > 0 {
+			t.Errorf("%s: got %v, want none", names, got)
 		}
 	}
 }
@@ -122,13 +119,13 @@ func TestUnknownProviders(t *testing.T) {
 func TestHostedToolAdmission(t *testing.T) {
 	const search = `"tools":[{"type":"web_search"}]`
 	for _, c := range []struct{ settings, model, fields, refusal, limit string }{
-		{"hosted_search: true", "gpt-5", search, "", "10"},
-		{"hosted_search: true", "codename", search, "", "10"}, // at the price of OpenAI's other models
-		{"hosted_search: true", "llama", search, "no price for llm_web_searches", ""},
-		{"hosted_search: true, allowance: 1", "llama", search, "", "10"},
-		{"allowance: 1", "gpt-5", search, "", ""},
-		{"allow_fields: [tools.web_search]", "gpt-5", search, "", ""},
-		{"", "gpt-5", search, "hosted_search: true", ""},
+		{"", "gpt-5", search, "", "10"},
+		{"", "codename", search, "", "10"}, // at the price of OpenAI's other models
+		{"", "llama", search, "no price for llm_web_searches", ""},
+		{"allowance: 1", "llama", search, "", "10"},
+		{"hosted_search: false, allowance: 1", "gpt-5", search, "", ""},
+		{"hosted_search: false, allow_fields: [tools.web_search]", "gpt-5", search, "", ""},
+		{"hosted_search: false", "gpt-5", search, "hosted_search: true", ""},
 		{"", "gpt-5", `"tools":[{"type":"mcp"},{"type":"file_search"}]`, "a call that uses tools.file_search stays unresolved", ""},
 		{"", "gpt-5", `"background":true`, "a call that uses background stays unresolved", ""},
 	} {

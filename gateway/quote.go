@@ -96,7 +96,7 @@ func (b *book) quote(t target, req *wire.Request, limits wire.Limits) (*quote, *
 	}
 	r := &kind.CallReserveBody{
 		Deployment: t.Name, Revision: t.revision, Provider: entry.Provider, Model: entry.Model, Region: region, Local: t.Local,
-		Book: b.hash, Currency: b.Currency, Estimated: len(q.estimated) > 0, Timeout: int64(t.Guardrail.MaxDelay() + t.Timeout + settleMargin),
+		Book: b.hash, Currency: b.Currency, Estimated: len(q.estimated) > 0, Timeout: int64(t.guard().Guardrail.MaxDelay() + t.Timeout + settleMargin),
 	}
 	if q.reservation = r; req.API.Counts() {
 		if !b.lists(entry.Provider, entry.Model) {

@@ -54,7 +54,7 @@ func TestQuote(t *testing.T) {
 			t.Fatal(err)
 		}
 		var got string
-		if r, refused := b.quote(target{d, c.model}, req, target{d, c.model}.limitsFor(nil)); refused != nil {
+		if r, refused := b.quote(target{deployment: d, model: c.model}, req, target{deployment: d, model: c.model}.limitsFor(nil)); refused != nil {
 			got = refused.Code
 		} else {
 			got = fmt.Sprint(r.reservation.MaxCost)

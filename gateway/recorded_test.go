@@ -122,13 +122,12 @@ func TestRecordedCalls(t *testing.T) {
 
 	var current recordedCall
 	settings := strings.ReplaceAll(`
-defaults: recommended
 deployments:
   - {name: anthropic, provider: anthropic, COMMON}
   - {name: openai, provider: openai, COMMON}
   - {name: gemini, platform: gemini, COMMON}
   - {name: gemini-chat, provider: gemini, apis: [chat], COMMON}
-`, "COMMON", "ENDPOINT, hosted_search: true, own_models_only: true, model_limits: "+listPath)
+`, "COMMON", "ENDPOINT, model_limits: "+listPath)
 	h := newHarness(t, settings, []string{"unused"}, func(w http.ResponseWriter, _ *http.Request) {
 		w.Header()["Content-Type"] = current.Response.Headers["content-type"]
 		fmt.Fprint(w, current.Response.text(t))

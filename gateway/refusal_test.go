@@ -22,7 +22,7 @@ import (
 )
 
 func TestDisabledEstimatesAreExplained(t *testing.T) {
-	to := target{&deployment{DeploymentConfig: DeploymentConfig{Name: "eu"}}, "small"}
+	to := target{deployment: &deployment{DeploymentConfig: DeploymentConfig{Name: "eu"}}, model: "small"}
 	why := &refusal.Refusal{Meter: &kind.Refusal{Hint: calls.HintEstimatesDisabled}}
 	e := new(Gateway).explain(t.Context(), new(exchange), to, &kind.CallReserveBody{EstimateReason: "unknown field mood"}, nil, why)
 	if e.Status != http.StatusForbidden || e.Code != "estimates_disabled" || e.Retry || !strings.Contains(e.Message, "unknown field mood") {
@@ -58,7 +58,7 @@ func TestRefusals(t *testing.T) {
 		t.Fatal(err)
 	}
 	g := &Gateway{config: c, log: slog.New(slog.DiscardHandler), client: client}
-	to := target{routes.all[0], "small"}
+	to := target{deployment: routes.all[0], model: "small"}
 	asked := &kind.CallReserveBody{Region: "global", Currency: "EUR", Bounds: map[string]uint64{kind.TokensInput: 10, kind.TokensOutput: 20}}
 
 	clitest.Golden(t, "testdata/refusals.golden", refusaltest.Run(t, []string{kind.CallReserve}, func(c refusaltest.Case) refusaltest.Answer {

@@ -24,8 +24,7 @@ var (
 // policyRegion returns the smallest area that the target's calls are certain to run in. The
 // deployment's own region counts only if the platform and the host do not tell.
 func (t target) policyRegion() string {
-	// Without the recommended defaults, a region on OpenAI's global host stays the operator's label.
-	if host, ok := cloudprice.ParseOpenAIHost(t.URL); ok && (host.Geo != "" || t.Region != "" && t.recommended()) {
+	if host, ok := cloudprice.ParseOpenAIHost(t.URL); ok && (host.Geo != "" || t.Region != "") {
 		return cmp.Or(host.Scope, t.Region)
 	}
 	e := t.priceEndpoint()

@@ -119,11 +119,9 @@ func (s *watchedStream) flush() {
 	}
 }
 
-// Answering also lets the next probe start, so that a long answer does not prolong an outage.
 func (s *watchedStream) Answering() {
 	s.answering = true
 	s.open()
-	s.attempt.permit.Release()
 }
 
 // Ending comes before the caller can start its next turn.

@@ -55,7 +55,6 @@ func (g *Gateway) apply(ctx context.Context, c *Config) error {
 	old := g.router.Load()
 	routes.keepUnchanged(old)
 	g.router.Store(routes)
-	g.warnUnknownProviders(c)
 	for _, d := range old.all {
 		if !slices.Contains(routes.all, d) {
 			d.transport.CloseIdleConnections()
@@ -87,11 +86,14 @@ func (r *router) keepUnchanged(old *router) {
 	for _, members := range r.named {
 		replace(members)
 	}
+	for _, members := range r.upstream {
+		replace(members)
+	}
 }
 
 // needRestart names the settings that differ and that a reload does not apply.
 func needRestart(running, next *Config) []string {
-	reloaded := []string{"deployments", "aliases", "cluster.token_file"}
+	reloaded := []string{"deployments", "aliases", "cluster.token_file", "defaults", "early_keep_alives"}
 	return slices.DeleteFunc(differences("", reflect.ValueOf(*running), reflect.ValueOf(*next)), func(name string) bool {
 		return slices.Contains(reloaded, name)
 	})

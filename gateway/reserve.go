@@ -149,14 +149,10 @@ func (g *Gateway) tryReserve(ctx context.Context, x *exchange, t target, limits 
 	if refused != nil {
 		return nil, nil, refused
 	}
-	failures := t.backoff.Failures(t.model, x.caller.Agent)
-	if cautious {
-		failures = 1
-	}
 	var currency string
 	var remaining *uint64
 	lower := canLower(t, x.request, limits, q)
-	if (lower || limiter != nil && limiter.Env.IsLarge(q.reservation.MaxCost)) && (failures > 0 || !x.caller.budget.hasRoom(q.reservation.MaxCost)) {
+	if (lower || limiter != nil && limiter.Env.IsLarge(q.reservation.MaxCost)) && (cautious || !x.caller.budget.hasRoom(q.reservation.MaxCost)) {
 		currency = b.Currency
 		defer x.caller.budget.fitting.take(ctx, x.deadline)()
 		if x.caller.budget.mayLackRoom(q.reservation.MaxCost) {
@@ -173,7 +169,7 @@ func (g *Gateway) tryReserve(ctx context.Context, x *exchange, t target, limits 
 				q, limits = b.fitSearches(t, x.request, limits, q, *remaining)
 			}
 			if lower {
-				limits.MaxOutput = q.fittedOutput(x.request.OutputLimit(limits), *remaining, failures)
+				limits.MaxOutput = q.fittedOutput(x.request.OutputLimit(limits), *remaining, cautious)
 			}
 			x.caller.budget.setRoom(*remaining)
 			q, refused = b.quote(t, x.request, limits)

@@ -46,7 +46,7 @@ func TestAllowanceDoesNotAdmitRestrictedFields(t *testing.T) {
 				req, err = wire.Parse(c.api, body)
 			}
 			check(t, err)
-			to := target{d, c.model}
+			to := target{deployment: d, model: c.model}
 			_, e := h.books.current.Load().quote(to, req, to.limitsFor(nil))
 			if !c.restricted || allowed != "" {
 				if e != nil {

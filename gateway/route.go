@@ -17,6 +17,8 @@ import (
 type target struct {
 	*deployment
 	model string
+	// guardedBy is the deployment whose guardrail this one inherits as its fallback, or nil.
+	guardedBy *deployment
 }
 
 // runsClaude reports whether the target is Claude itself. On a cloud, upstream_model can be any name.
@@ -35,6 +37,8 @@ type router struct {
 	upstream    map[string][]member // by upstream_model
 	passthrough []member            // deployments without a model
 	all         []*deployment
+	// primaries has, by name, the guarded deployments that an alias or a model puts before a deployment.
+	primaries map[string][]string
 }
 
 func newRouter(c *Config) (*router, error) {
@@ -51,18 +55,19 @@ func newRouter(c *Config) (*router, error) {
 			continue
 		}
 		if d.UpstreamModel != "" {
-			r.upstream[d.UpstreamModel] = append(r.upstream[d.UpstreamModel], member{target: target{d, d.Model}})
+			r.upstream[d.UpstreamModel] = append(r.upstream[d.UpstreamModel], member{target: target{deployment: d, model: d.Model}})
 		}
 		for _, name := range slices.Compact([]string{d.Name, d.Model}) {
-			r.named[name] = append(r.named[name], member{target: target{d, d.Model}})
+			r.named[name] = append(r.named[name], member{target: target{deployment: d, model: d.Model}})
 		}
 	}
 	for _, a := range c.Aliases {
 		r.named[a.Name] = nil
 		for _, m := range a.Deployments {
-			r.named[a.Name] = append(r.named[a.Name], member{target{byName[m.Name], byName[m.Name].Model}, m.Weight})
+			r.named[a.Name] = append(r.named[a.Name], member{target{deployment: byName[m.Name], model: byName[m.Name].Model}, m.Weight})
 		}
 	}
+	r.findPrimaries()
 	return r, nil
 }
 
@@ -204,13 +209,13 @@ func (r *router) pricedTargets(b *book) map[string][]target {
 	targets := map[string][]target{}
 	for _, m := range r.passthrough {
 		for _, name := range b.modelsOf(m.deployment) {
-			targets[name] = append(targets[name], target{m.deployment, name})
+			targets[name] = append(targets[name], target{deployment: m.deployment, model: name})
 		}
 	}
 	for name, members := range r.named {
 		var priced []target
 		for _, m := range members {
-			if t := (target{m.deployment, m.Model}); b.prices(t) {
+			if t := (target{deployment: m.deployment, model: m.Model}); b.prices(t) {
 				priced = append(priced, t)
 			}
 		}

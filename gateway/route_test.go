@@ -61,7 +61,7 @@ func TestContextWindowOfOneModel(t *testing.T) {
 		t.Fatal(err)
 	}
 	window := func(model, beta string) uint64 {
-		return target{d, model}.limitsFor(http.Header{"Anthropic-Beta": {beta}}).ContextWindow
+		return target{deployment: d, model: model}.limitsFor(http.Header{"Anthropic-Beta": {beta}}).ContextWindow
 	}
 	got := [...]uint64{window("small", ""), window("other", ""), window("small", "tools,context-1m-2025-08-07")}
 	if want := [...]uint64{10, 1000, 1000}; got != want {
@@ -87,10 +87,10 @@ deployments:
 		api         wire.API
 		model, want string
 	}{
-		{wire.Messages, "claude-opus-5-5", "anthropic any "},
-		{wire.Chat, "claude-opus-5-5", "openai any "}, // the vendor's deployment lacks this API
-		{wire.Responses, "gpt-6.2-sol", "openai any "},
-		{wire.Embeddings, "text-embedding-3-small", "openai any "},
+		{wire.Messages, "claude-opus-5-5", "anthropic "},
+		{wire.Chat, "claude-opus-5-5", "any "}, // the vendor's deployment lacks this API
+		{wire.Responses, "gpt-6.2-sol", "openai "},
+		{wire.Embeddings, "text-embedding-3-small", "openai "},
 		{wire.Messages, "llama", "openai anthropic any "},
 	} {
 		got := ""

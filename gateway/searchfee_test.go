@@ -22,7 +22,7 @@ func TestSearchFeeFollowsTheTool(t *testing.T) {
 		"MODEL", `"litellm_provider": "openai", "mode": "chat", "input_cost_per_token": 0, "output_cost_per_token": 0`)
 	prices, _, err := litellm.Convert([]byte(list), "b", time.Unix(0, 0))
 	check(t, err)
-	h := newHarness(t, "deployments: [{name: d, ENDPOINT, search_tokens: 100, hosted_search: true}]", []string{"m"}, func(w http.ResponseWriter, _ *http.Request) {
+	h := newHarness(t, "deployments: [{name: d, ENDPOINT, search_tokens: 100}]", []string{"m"}, func(w http.ResponseWriter, _ *http.Request) {
 		fmt.Fprint(w, `{"status":"completed","output":[{"id":"a","type":"web_search_call"}],"usage":{"input_tokens":5,"output_tokens":5}}`)
 	})
 	h.books.current.Store(&book{Book: prices, hash: nhi.Digest{1}, rates: map[string]rates{}})

@@ -38,10 +38,10 @@ func (a *attempt) settleResult(ctx context.Context, result wire.Result) {
 		a.shrinkHold(result)
 		a.settleUnknown(true, result.Problem)
 	case result.Call == nil:
-		a.permit.Succeeded()
+		a.limiter.Succeeded()
 		a.settleUnknown(true, result.Problem)
 	default:
-		a.permit.Succeeded()
+		a.limiter.Succeeded()
 		a.settleUsage(result)
 	}
 }

@@ -10,7 +10,6 @@ func StarterConfig(addresses []string) []byte {
 	list, _ := json.Marshal(addresses) // strings always encode
 	return fmt.Appendf(nil, `listen: %s
 data_dir: data
-early_keep_alives: true
 cluster:
   addresses: %s
   ca_file: ca.pem
@@ -21,11 +20,7 @@ cluster:
 #
 # deployments:
 #   - name: openai
-#     defaults: recommended
-#     hosted_search: true
-#     own_models_only: true
 #     url: https://api.openai.com/v1
-#     provider: openai
 #     key_file: openai.key
 #     model_limits: model_prices_and_context_window.json # LiteLLM's list, for token limits
 `, DefaultListen, list)

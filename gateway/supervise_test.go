@@ -104,7 +104,7 @@ func TestCloudRoutesRefuseToolResultsWithoutADecision(t *testing.T) {
 	h := newHarness(t, `
 deployments:
   - {name: bedrock, ENDPOINT, platform: bedrock, region: us-east-1, model: '`+bedrockID+`'}
-  - {name: gemini, ENDPOINT, platform: gemini, model: gemini-3}
+  - {name: gemini, ENDPOINT, platform: gemini, model: gemini-3, fit_output: false}
 `, []string{bedrockID, "gemini-3"}, func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusBadRequest) })
 	h.supervise("allowed", wire.FunctionCallID("f", []byte(`{"a":"allowed"}`)))
 	for path, body := range map[string]string{
@@ -128,8 +128,8 @@ deployments:
 func TestSupervisedTurnReadsTheLedgerOnce(t *testing.T) {
 	h := newHarness(t, `
 deployments:
-  - {name: plain, ENDPOINT, model: small, context_window: 1000000}
-  - {name: fitted, ENDPOINT, model: small, fit_output: true}
+  - {name: plain, ENDPOINT, model: small, context_window: 1000000, fit_output: false}
+  - {name: fitted, ENDPOINT, model: small, count_tokens: false}
   - {name: unpriced, ENDPOINT, model: unknown}
 aliases:
   - {name: fallback, deployments: [{name: unpriced}, {name: plain}, {name: fitted}]}

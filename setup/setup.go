@@ -120,7 +120,7 @@ func (s *Setup) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := s.checkRouting(); err != nil {
+	if err := errors.Join(s.File.UnknownProviders()...); err != nil {
 		return err
 	}
 	isNew, err := staging{s.cluster}.publish()
@@ -128,17 +128,6 @@ func (s *Setup) run(ctx context.Context) error {
 		return err
 	}
 	return s.start(ctx, isNew)
-}
-
-// checkRouting refuses unknown providers. It only warns on a cluster of release 0.5, which accepted them.
-func (s *Setup) checkRouting() error {
-	if s.recovery.NewDefaults {
-		return errors.Join(s.File.UnknownProviders(true)...)
-	}
-	for _, err := range s.File.UnknownProviders(false) {
-		s.Log("warning: %v", err)
-	}
-	return nil
 }
 
 // start starts the nodes of a new cluster, or says how. It converges a cluster that runs.

@@ -46,9 +46,8 @@ func (o *upstreamOptions) deployment(hasPrices bool, options ...yamlfile.Option)
 	if u, err := url.Parse(o.url); err == nil && u.User != nil {
 		return nil, exit.UsageError(errors.New("--upstream must not contain credentials; use --upstream-key-file or --upstream-key-env"))
 	}
-	d := gateway.RecommendedDeployment()
+	d := gateway.DefaultDeployment()
 	d.Name, d.URL, d.KeyFile, d.KeyEnv = "upstream", o.url, o.keyFile, o.keyEnv
-	d.HostedSearch = true
 	d.Revision = uint64(time.Now().UnixNano()) // a restart enables models again after an overrun
 	// These checks use copies, because the defaults depend on the platform, which a setting can name.
 	if gateway.IsPlatform(o.url) {

@@ -26,6 +26,7 @@ type Config struct {
 	OnFailure string         `yaml:"on_failure"`
 
 	// BlockUnchecked has the kinds of content that must not go unchecked; see [wire.Gaps].
+	// If it is nil, no content may.
 	BlockUnchecked []string `yaml:"block_unchecked"`
 
 	BedrockID      string `yaml:"bedrock_id"`
@@ -48,6 +49,9 @@ var (
 	versionPattern = regexp.MustCompile(`^([1-9]\d{0,7}|DRAFT)$`)
 )
 
+// contentKinds are the gaps in which a guardrail has not read a part of the request.
+var contentKinds = []string{wire.GapFile, wire.GapImage, wire.GapRemote, wire.GapSystem, wire.GapTools, wire.GapReasoning, wire.GapOther}
+
 // HasService reports whether a service checks the prompts. c can be nil.
 func (c *Config) HasService() bool { return c != nil && c.URL != "" }
 
@@ -64,7 +68,11 @@ func (c *Config) MaxDelay() time.Duration {
 
 // Forbidden returns a kind of gap that the operator blocks and the part that has it, or empty strings.
 func (c *Config) Forbidden(gaps wire.Gaps) (kind, part string) {
-	for _, kind := range c.BlockUnchecked {
+	blocked := c.BlockUnchecked
+	if blocked == nil {
+		blocked = contentKinds
+	}
+	for _, kind := range blocked {
 		if part := gaps[kind]; part != "" {
 			return kind, part
 		}
@@ -76,7 +84,7 @@ func (c *Config) Forbidden(gaps wire.Gaps) (kind, part string) {
 func (c *Config) Check() error {
 	kinds := []string{wire.GapFile, wire.GapImage, wire.GapRemote}
 	if !c.HasService() {
-		kinds = append(kinds, wire.GapSystem, wire.GapTools, wire.GapReasoning, wire.GapPromptAttack, wire.GapOther)
+		kinds = append(slices.Clip(contentKinds), wire.GapPromptAttack)
 	}
 	for _, kind := range c.BlockUnchecked {
 		if !slices.Contains(kinds, kind) {

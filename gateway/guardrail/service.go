@@ -105,7 +105,8 @@ func (s *Service) CloseIdleConnections() {
 // Check sends the service the entries that it has not passed yet.
 func (s *Service) Check(ctx context.Context, p Prompt) Result {
 	if kind, part := s.config.Forbidden(p.Gaps); kind != "" {
-		return Result{Verdict: Unreadable, Gaps: p.Gaps, Reason: fmt.Sprintf("%s has content of the kind %q, which must not go unchecked", part, kind)}
+		return Result{Verdict: Unreadable, Gaps: p.Gaps, Reason: fmt.Sprintf(
+			"%s has content of the kind %q. Remove it, or ask the gateway's operator to set block_unchecked without that kind", part, kind)}
 	}
 	r := s.checkEntries(ctx, &p)
 	if r.Verdict == Passed && len(p.Gaps) > 0 {

@@ -9,7 +9,10 @@ import (
 	"github.com/creto-systems/creto/nhi"
 )
 
-const maxFailures = 32 // that are remembered per agent
+const (
+	maxFailures  = 32        // that are remembered per agent
+	forgetOutage = time.Hour // after its last failure
+)
 
 // FailedCall is a call whose hold a failure of the provider has left, or will probably leave.
 type FailedCall struct {

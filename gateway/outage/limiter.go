@@ -1,5 +1,4 @@
-// Package outage limits the holds that a failing provider leaves on budgets. A deployment with the
-// recommended defaults gets a [Limiter] for each attempt. Any other has one [Backoff].
+// Package outage limits the holds that a failing provider leaves on budgets.
 package outage
 
 import (
@@ -32,15 +31,7 @@ const (
 
 var requestSeed = maphash.MakeSeed()
 
-// Tracker learns how an admitted call ends. It is a [Limiter] or a [Permit].
-type Tracker interface {
-	Succeeded()
-	Failed(now time.Time) (paused bool)
-	Release()
-}
-
-// Limiter limits the holds that an outage leaves on a deployment with the recommended defaults. Each
-// attempt has its own, which applies two rules:
+// Limiter limits the holds that an outage leaves. Each attempt has its own, which applies two rules:
 //
 //   - AwaitService: after a failure, a call is sent only once the service has answered again.
 //   - LimitHolds: until the service is steady, the holds stay under half of each budget.
@@ -248,12 +239,11 @@ func (l *Limiter) CallerLeft() {
 }
 
 // Failed records a call that the provider left unresolved.
-func (l *Limiter) Failed(now time.Time) (paused bool) {
+func (l *Limiter) Failed(now time.Time) {
 	if l.health != nil {
 		l.Failures.Add(FailedCall{ID: l.call, Agent: l.Agent, Health: l.health, request: l.requestHash(), At: now})
 		l.health.recordFailedCall(now)
 	}
-	return false // only a probe pauses a service
 }
 
 // Succeeded records the provider's answer.
@@ -264,6 +254,3 @@ func (l *Limiter) Succeeded() {
 		l.health.RecordAnswer(l.sent)
 	}
 }
-
-// Release does nothing, because calls do not wait for each other.
-func (l *Limiter) Release() {}

@@ -12,7 +12,8 @@ import (
 // means that the provider has ended the call.
 func OwnError(status int, body []byte) bool {
 	root := trim(body)
-	if status < 400 || relayed(status) || !wellFormed(root) {
+	modelHasRun := status == http.StatusFailedDependency // Bedrock's ModelErrorException
+	if status < 400 || relayed(status) || modelHasRun || !wellFormed(root) {
 		return false
 	}
 	for first := range root.elements() { // Gemini wraps its error in an array

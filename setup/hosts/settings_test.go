@@ -169,18 +169,17 @@ providers:
 	}
 }
 
-func TestOnlyNewClustersGetTheNewDefaults(t *testing.T) {
-	f := orPanic(load(t, `providers: [{name: a, url: "https://api.groq.com/openai/v1"}, {name: b, url: "http://b", hosted_search: false}]`))
+func TestOnlyTLSDependsOnTheAgeOfTheCluster(t *testing.T) {
+	f := orPanic(load(t, `providers: [{name: a, url: "https://api.groq.com/openai/v1"}]`))
 	keys := orPanic(recovery.NewData(rand.Reader))
-	for _, times := range []int{1, 0} {
-		s := orPanic(settingsOf(f, keys, 0))
-		text := string(s[datadir.GatewayConfigFile]) + string(s[datadir.ConfigFile])
-		for line, n := range map[string]int{"hosted_search: true": 1, "own_models_only: true": 2, "provider: groq": 1, "api_min_tls": 1} {
-			if strings.Count(text, line) != n*times {
-				t.Errorf("want %q %d times in:\n%s", line, n*times, text)
-			}
-		}
-		keys.NewDefaults = false
+	young := orPanic(settingsOf(f, keys, 0))
+	keys.NewDefaults = false
+	old := orPanic(settingsOf(f, keys, 0))
+	if got, want := string(old[datadir.GatewayConfigFile]), string(young[datadir.GatewayConfigFile]); got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+	if !strings.Contains(string(young[datadir.ConfigFile]), "api_min_tls") || strings.Contains(string(old[datadir.ConfigFile]), "api_min_tls") {
+		t.Error("want TLS 1.2 only in the new cluster")
 	}
 }
 

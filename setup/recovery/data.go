@@ -38,8 +38,8 @@ type Data struct {
 	Restored bool `json:"restored,omitempty"`
 	// RestoredAfterRelease8 is set by a restore whose nodes have run no release that serves every feature level.
 	RestoredAfterRelease8 bool `json:"restored_after_release_8,omitempty"`
-	// NewDefaults is set if the cluster was created after release 0.5. An older one keeps its behavior
-	// unless its file asks for hosted search, strict routing or TLS 1.2.
+	// NewDefaults is set if the cluster was created after release 0.5. An older one refuses TLS 1.2
+	// unless its file asks for it.
 	NewDefaults bool `json:"new_defaults,omitempty"`
 	// OutageGrace is set if the cluster was created after release 0.6, so that sign_in.outage_grace is on by default.
 	OutageGrace bool `json:"outage_grace,omitempty"`

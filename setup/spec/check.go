@@ -61,9 +61,7 @@ func Check(ctx context.Context, f *File, prices []byte, laterRun bool) (notes []
 	for i, d := range f.Providers {
 		p.checkProvider(ctx, fmt.Sprintf("providers[%d]", i), d.DeploymentConfig)
 	}
-	if !laterRun { // a later run needs the recovery file for this
-		p.problems = append(p.problems, f.UnknownProviders(true)...)
-	}
+	p.problems = append(p.problems, f.UnknownProviders()...)
 	for _, skew := range p.skews {
 		if p.clockOK {
 			p.notes = append(p.notes, skew.Error())

@@ -6,7 +6,6 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/creto-systems/creto/gateway"
 	"github.com/creto-systems/creto/internal/yamlfile"
 	"github.com/creto-systems/creto/setup/nodeupdate"
 )
@@ -18,8 +17,8 @@ const LimitsFile = "model-limits.json"
 type Include func(name, source string) string
 
 // GatewayConfig returns gateway.yaml. It copies only the keys that the description has, because
-// even a false or a 0 would override a recommended default.
-func (f *File) GatewayConfig(newDefaults, haveLimits bool, include Include) ([]byte, error) {
+// even a false or a 0 would override a default.
+func (f *File) GatewayConfig(haveLimits bool, include Include) ([]byte, error) {
 	var written struct{ Providers []map[string]any }
 	if err := yaml.Unmarshal(f.text, &written); err != nil {
 		return nil, err
@@ -27,7 +26,9 @@ func (f *File) GatewayConfig(newDefaults, haveLimits bool, include Include) ([]b
 	deployments := slices.DeleteFunc(written.Providers, func(d map[string]any) bool { return d == nil })
 	for i, p := range f.Providers {
 		d, prefix := deployments[i], nodeupdate.ProviderPrefix+url.QueryEscape(p.Name)
-		p.addDefaults(d, newDefaults)
+		if delete(d, "price"); p.Price != nil {
+			d["provider"] = p.priceProvider()
+		}
 		if p.KeyFile != "" {
 			d["key_file"] = include(prefix+".key", p.KeyFile)
 		}
@@ -43,9 +44,7 @@ func (f *File) GatewayConfig(newDefaults, haveLimits bool, include Include) ([]b
 			d["model_limits"] = LimitsFile
 		}
 	}
-	config := map[string]any{
-		"price_book": PriceBookID, "admission": f.Admission, "defaults": gateway.RecommendedDeployment().Defaults, "deployments": deployments,
-	}
+	config := map[string]any{"price_book": PriceBookID, "admission": f.Admission, "deployments": deployments}
 	if len(f.Providers) == 0 {
 		config["no_provider"] = true
 	}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/creto-systems/creto/billing/modelprice"
 	"github.com/creto-systems/creto/gateway"
@@ -88,9 +87,7 @@ func (f *File) addProviderPrices(book *price.Book) (_ *price.Book, err error) {
 
 // ProviderPrices describes what providers add to the prices, so that setup notices a change to it.
 func (f *File) ProviderPrices() (text string) {
-	if slices.ContainsFunc(f.Providers, func(p Provider) bool { return p.HostedSearch }) {
-		text = ", with search prices by tool" // releases up to 0.7 imported fewer of them
-	}
+	text = ", with search prices by tool" // releases up to 0.7 imported fewer of them
 	for _, p := range f.Providers {
 		if p.Price != nil {
 			text += fmt.Sprintf(", %s at %s and %s", p.priceName(), p.Price.Input, p.Price.Output)

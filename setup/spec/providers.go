@@ -27,7 +27,6 @@ func (f *File) validateProviders() error {
 	taken := map[string]bool{}
 	for i, p := range f.Providers {
 		key := fmt.Sprintf("providers[%d]", i)
-		p.Defaults = cmp.Or(p.Defaults, gateway.RecommendedDeployment().Defaults)
 		err := p.Complete()
 		errs = append(errs, f.Require(err == nil, key, "%v", err),
 			f.Require(!taken[p.Name], key+".name", "give each provider a different name"))
@@ -37,17 +36,14 @@ func (f *File) validateProviders() error {
 }
 
 // UnknownProviders returns an error for each entry that could get another server's prompts.
-func (f *File) UnknownProviders(newDefaults bool) (errs []error) {
+func (f *File) UnknownProviders() (errs []error) {
 	deployments := make([]gateway.DeploymentConfig, len(f.Providers))
 	for i, p := range f.Providers {
-		p.OwnModelsOnly = p.OwnModelsOnly || newDefaults
 		_ = p.Complete() // Load has checked it
 		deployments[i] = p.DeploymentConfig
 	}
 	for _, i := range gateway.UnknownProviders(deployments) {
-		errs = append(errs, f.ErrorAt(fmt.Sprintf("providers[%d].name", i),
-			"its url does not say whose models it serves, so it can get prompts meant for another provider; "+
-				"add provider (such as anthropic or openai), or model for a self-hosted model"))
+		errs = append(errs, f.ErrorAt(fmt.Sprintf("providers[%d].name", i), "%v", gateway.ErrUnknownProvider))
 	}
 	return errs
 }
@@ -66,26 +62,5 @@ func (p *preflight) noteProviderMistakes(book *price.Book) {
 		case d.Model == "" && d.Provider != "" && len(p.Providers) > 1 && !gateway.IsKnownProvider(d.Provider):
 			p.note(key+"provider", "Creto does not know this provider, so it gets the prompts for every model that no other entry serves; check the spelling")
 		}
-	}
-}
-
-// addDefaults completes the keys of a provider's entry for gateway.yaml.
-func (p *Provider) addDefaults(keys map[string]any, newDefaults bool) {
-	setDefault := func(key string, value any) {
-		if keys[key] == nil && value != "" {
-			keys[key] = value
-		}
-	}
-	delete(keys, "price")
-	if p.Price != nil {
-		keys["provider"] = p.priceProvider()
-	}
-	if !newDefaults {
-		return
-	}
-	setDefault("hosted_search", true)
-	setDefault("own_models_only", true)
-	if p.Platform == "" { // a platform has its own default
-		setDefault("provider", p.HostProvider())
 	}
 }

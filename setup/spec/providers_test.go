@@ -49,11 +49,10 @@ func TestLikelyProviderMistakes(t *testing.T) {
 	}
 }
 
-func TestOptingIntoSearchImportsThePricesAgain(t *testing.T) {
-	before := orPanic(loadProviders(t, `{name: a, url: "http://a"}`)).ProviderPrices()
-	after := orPanic(loadProviders(t, `{name: a, url: "http://a", hosted_search: true}`)).ProviderPrices()
-	if before != "" || after == "" {
-		t.Errorf("got %q and %q, want a change only for the second file", before, after)
+func TestUnknownProvidersAreRefused(t *testing.T) {
+	f := orPanic(loadProviders(t, `{name: a, url: "http://a"}, {name: b, url: "http://b"}, {name: c, url: "https://api.openai.com/v1"}`))
+	if errs := f.UnknownProviders(); len(errs) != 2 || !strings.Contains(errs[1].Error(), "add provider") {
+		t.Errorf("got %v, want a request for two providers", errs)
 	}
 }
 

@@ -80,7 +80,7 @@ func newTenantRig(t *testing.T) *tenantRig {
 	c.MCP = datadir.MCPConfig{Tenant: keys.Tenant} // without a file, it has no servers
 	c.Inference = datadir.InferenceConfig{
 		Tenant: keys.Tenant, KeyFile: filepath.Join(r.dir, "gateway.key"),
-		Config: writeTestFile(r.dir, "gateway.yaml", fmt.Sprintf("deployments: [{name: fake, defaults: recommended, url: %q}]", models.URL)),
+		Config: writeTestFile(r.dir, "gateway.yaml", fmt.Sprintf("deployments: [{name: fake, url: %q}]", models.URL)),
 	}
 	orPanic(0, keyfile.WritePlain(c.Inference.KeyFile, keys.Gateway))
 	log := slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn}))

@@ -67,8 +67,7 @@ func (s *cloudSession) origin() string { return strings.TrimSuffix(s.upstream.UR
 // recommends and more, such as "model: NAME".
 func (s *cloudSession) deployment(platform string, more ...string) string {
 	settings := append([]string{cloudDeployments[platform]}, more...)
-	return fmt.Sprintf("  - {name: %s, platform: %[1]s, url: %q, %s, model_limits: ../prices.json,\n"+
-		"     fit_output: true, count_tokens: true, forward_unknown: true, unbilled_errors: true}\n", platform, s.origin(), strings.Join(settings, ", "))
+	return fmt.Sprintf("  - {name: %s, platform: %[1]s, url: %q, %s, model_limits: ../prices.json}\n", platform, s.origin(), strings.Join(settings, ", "))
 }
 
 // startGateway starts a ledger and `creto inference serve` with the given deployments, which

@@ -44,7 +44,7 @@ func (s *cloudSession) ownDeployment(t *testing.T, name, platform string) (*prov
 		provider.Vertex:    ", model: " + provider.VertexClaude,
 		provider.GeminiAPI: ", model: " + provider.Gemini,
 	}[platform]
-	return upstream, fmt.Sprintf("  - {name: %s, platform: %s, url: %q, %s, model_limits: ../prices.json, defaults: recommended}\n",
+	return upstream, fmt.Sprintf("  - {name: %s, platform: %s, url: %q, %s, model_limits: ../prices.json}\n",
 		name, platform, strings.TrimSuffix(upstream.URL, "/v1"), settings)
 }
 

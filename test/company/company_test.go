@@ -55,6 +55,7 @@ var chapters = []chapter{
 	{name: "a team with seats", story: teamWithSeats},
 	{name: "a self-hosted model", story: selfHostedModel, needs: []string{firstDay}},
 	{name: "a provider's outage", story: providerOutage, needs: []string{firstDay, "a self-hosted model"}},
+	{name: "a guarded fallback", story: guardedFallback, needs: []string{firstDay}},
 	{name: "hosted search", story: hostedSearch, needs: []string{firstDay}},
 	{name: "restrictions stay", story: restrictionsStay},
 	{name: "a workload is renewed", story: workloadIsRenewed},

@@ -164,7 +164,11 @@ func (s *scenario) checkBudgets() {
 	s.t.Helper()
 	var bill int64
 	for _, p := range s.providers {
-		bill += p.Bill().Total
+		for _, billed := range p.Bill().Calls {
+			if !isProbe(billed) { // no budget pays for those
+				bill += billed.Cost
+			}
+		}
 	}
 	if charged, held, limit := s.budget(s.team, "total"); bill > charged+held || charged+held > limit {
 		s.t.Errorf("got bill %d, charged %d, held %d and limit %d, want bill <= charged + held <= limit", bill, charged, held, limit)

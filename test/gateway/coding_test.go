@@ -17,11 +17,11 @@ import (
 // codingModels has the model of each API that coding agents use.
 var codingModels = map[string]string{messages: provider.Claude, responses: provider.GPT}
 
-// codingGateway starts a gateway with the settings of a new configuration, except for the
+// codingGateway starts a gateway that fits output limits to the budget, but does not ask for the
 // provider's count. Its calls are therefore bounded unless a test says otherwise.
 func (s *scenario) codingGateway(p *provider.Server, settings object) *gateway {
 	s.t.Helper()
-	d := deployment("main", p, settings)
+	d := deployment(mainName(p), p, settings)
 	delete(d, "provider")
 	d["context_window"], d["fit_output"], d["max_outputs"] = 1_000_000, true, object{provider.GPT: 128_000}
 	return s.newGateway(object{"deployments": []object{d}})
@@ -219,18 +219,6 @@ func finishedCallLowersNoLimit(t *testing.T, s *scenario) {
 		} else if limit < lowest {
 			t.Fatalf("call %d: got an output limit of %d, want at least %d", i, limit, lowest)
 		}
-	}
-}
-
-func outageHoldsLittle(t *testing.T, s *scenario) {
-	g, a := s.codingGateway(s.startProvider(provider.Options{Key: providerKey}), nil), s.newAgent(5*dollar)
-	r := (&codingSession{api: messages}).next(10, "status=502")
-	var limits []string
-	for range 3 {
-		limits = append(limits, g.send(a, r).Header.Get("Creto-Output-Limit"))
-	}
-	if _, held, _ := s.budget(a.account, "total"); held > 8*dollar/5 || limits[2] != "4096" {
-		t.Errorf("three failures hold %d with the output limits %q, want under a third of the budget", held, limits)
 	}
 }
 

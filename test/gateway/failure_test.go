@@ -96,14 +96,14 @@ func restartKeepsSpend(t *testing.T, s *scenario) {
 func timeoutAndCrashKeepTheHold(t *testing.T, s *scenario) {
 	p, g := s.basic()
 	a := s.newAgent(s.maxCost(g, expensive) * 5 / 2)
-	short := s.newGateway(passThrough(p, object{"timeout": "3s"}))
-	hanging := expensive
-	hanging.script += " pause=never"
-	short.fail(a, hanging, http.StatusGatewayTimeout, "upstream_timeout")
 
 	// This replica stays down, so only the deadline can make its call unresolved.
 	crashed := s.newGateway(passThrough(p, nil))
 	crashed.startStream(a, expensive, "never")
+	short := s.newGateway(passThrough(p, object{"timeout": "3s"}))
+	hanging := expensive
+	hanging.script += " pause=never"
+	short.fail(a, hanging, http.StatusGatewayTimeout, "upstream_timeout")
 	crashed.kill()
 	s.run(t, "dev", "clock", "advance", "15m")
 
@@ -112,7 +112,10 @@ func timeoutAndCrashKeepTheHold(t *testing.T, s *scenario) {
 	charged, held, _ := s.budget(a.account, "total")
 	equal(t, "charged", charged, 0)
 	equal(t, "held", held, sum.held)
-	g.fail(a, expensive, http.StatusBadRequest, "budget_exceeded")
+	// For some seconds after the timeout, the limit on holds refuses the call before the budget does.
+	if reply := g.send(a, expensive); reply.errorCode() != "budget_exceeded" && reply.errorCode() != "deployment_paused" {
+		t.Errorf("got %s, want the holds to block the call", reply)
+	}
 	crashed.start()
 }
 

@@ -82,12 +82,11 @@ var moreCases = []testCase{
 	{"RewrittenHistoryStaysWithinBudget", rewrittenHistoryStaysWithinBudget, 0},
 	{"OutputLimitFitsTheBudget", outputLimitFitsTheBudget, 0},
 	{"FinishedCallLowersNoLimit", finishedCallLowersNoLimit, 0},
-	{"OutageHoldsLittle", outageHoldsLittle, 3},
 	{"ProviderCountIsAnEstimate", providerCountIsAnEstimate, 0},
 	{"UnknownFieldIsAnEstimate", unknownFieldIsAnEstimate, 0},
 
 	{"ProviderErrorsCostNothing", providerErrorsCostNothing, 1},
-	{"OutagePausesDeployment", outagePausesDeployment, 3},
+	{"OutagePausesDeployment", outagePausesDeployment, 1},
 	{"OutageHealsOnAllReplicas", outageHealsOnAllReplicas, 1},
 	{"FailedLargeCallLeavesRoomForRetry", failedLargeCallLeavesRoomForRetry, 1},
 	{"BrokenStreamShrinksHold", brokenStreamShrinksHold, 1},

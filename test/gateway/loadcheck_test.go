@@ -104,7 +104,7 @@ func (l *load) checkBill() totals {
 	}
 	tags := map[string]bool{}
 	for _, c := range l.provider.Bill().Calls {
-		if tags[c.Tag] {
+		if tags[c.Tag] && !isProbe(c) {
 			l.t.Errorf("the provider got call %s twice", c.Tag)
 		}
 		tags[c.Tag] = true

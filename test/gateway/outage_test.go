@@ -32,20 +32,18 @@ func outagePausesDeployment(t *testing.T, s *scenario) {
 	failing, spare := s.newProvider(), s.newProvider()
 	large := object{"model": provider.Large}
 	g := s.newGateway(withFallback(deployment("failing", failing, large), deployment("spare", spare, large)))
-	a, other := s.newAgent(dollar), s.newAgent(dollar)
+	a := s.newAgent(dollar)
 	direct := request{model: "failing"}
-	for range 3 {
-		equal(t, "status", g.send(a, request{model: "failing", script: "status=502"}).StatusCode, http.StatusBadGateway)
-	}
+	failing.SetScript(provider.Script{Status: http.StatusBadGateway})
+	equal(t, "status", g.send(a, direct).StatusCode, http.StatusBadGateway)
 	if reply := g.fail(a, direct, http.StatusServiceUnavailable, "deployment_paused"); reply.Header.Get("Retry-After") == "" {
 		t.Errorf("got %s, want a Retry-After header", reply)
 	}
 	equal(t, "deployment", g.succeed(a, smart).Header.Get("Creto-Deployment"), "spare")
-	equal(t, "reservations", len(s.calls()), 4)
+	equal(t, "reservations", len(s.calls()), 2)
 
-	// Another agent is not paused, and its answer ends the pause.
-	g.succeed(other, direct)
-	g.succeed(a, direct)
+	failing.SetScript(provider.Script{})
+	waitFor(t, "the pause to end", func() bool { return g.send(a, direct).StatusCode == http.StatusOK })
 }
 
 // isProbe reports whether the gateway made a call for itself, so that the ledger does not have it.
@@ -53,8 +51,7 @@ func isProbe(c provider.Call) bool { return strings.Contains(string(c.Body), `"S
 
 func outageHealsOnAllReplicas(t *testing.T, s *scenario) {
 	p := s.newProvider()
-	// With its own name, the deployment has none of the other tests' failures.
-	config := passThrough(p, object{"name": "healing", "defaults": "recommended"})
+	config := withDefaults(passThrough(p, nil))
 	first, second, a := s.newGateway(config), s.newGateway(config), s.newAgent(dollar)
 	r := request{api: messages, stream: true, size: 40_000, limit: 20_000}
 	p.SetScript(provider.Script{Status: http.StatusBadGateway})
@@ -86,7 +83,7 @@ func outageHealsOnAllReplicas(t *testing.T, s *scenario) {
 func failedLargeCallLeavesRoomForRetry(t *testing.T, s *scenario) {
 	p, outage := s.newProvider(), provider.Script{Status: http.StatusBadGateway}
 	send := func(deployment string) *call {
-		g := s.newGateway(passThrough(p, object{"name": deployment, "defaults": "recommended"}))
+		g := s.newGateway(withDefaults(passThrough(p, object{"name": deployment})))
 		return s.call(g.send(s.newAgent(dollar), request{api: messages, size: 200_000, limit: 4096}))
 	}
 
@@ -128,7 +125,7 @@ func reachedLimitIsRecorded(t *testing.T, s *scenario) {
 func disconnectCancelsCall(t *testing.T, s *scenario) {
 	p := s.newProvider()
 	g, a := s.newGateway(passThrough(p, object{"cancel_on_disconnect": true})), s.newAgent(dollar)
-	for range 4 { // more than it takes to pause a deployment
+	for range 4 {
 		reply := g.startStream(a, request{api: messages}, "never")
 		must(t, reply.Body.Close())
 		waitFor(t, "the gateway to cancel the call", func() bool { return lastCall(p).Disconnected })

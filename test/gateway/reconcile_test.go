@@ -32,9 +32,7 @@ func TestReconcileAtScale(t *testing.T) {
 func reconcileCalls(t *testing.T, calls, broken int) {
 	s := startTenant(t).newScenario(t)
 	p, a := s.newProvider(), s.newAgent(0)
-	config := passThrough(p, nil)
-	config["defaults"] = "recommended" // sends a probe after each broken stream
-	g := s.newGateway(config)
+	g := s.newGateway(withDefaults(passThrough(p, nil)))
 	start := time.Now()
 	var load sync.WaitGroup
 	for range broken {

@@ -17,7 +17,7 @@ func streamsAreNotBuffered(t *testing.T, s *scenario) {
 	for i, api := range textAPIs {
 		reply := g.startStream(a, request{api: api}, fmt.Sprint(i))
 		equal(t, "words before the pause", reply.words(), 1)
-		equal(t, "deployment", reply.Header.Get("Creto-Deployment"), "main")
+		equal(t, "deployment", reply.Header.Get("Creto-Deployment"), mainName(p))
 		s.checkBudgets()
 		p.Release(fmt.Sprint(i))
 		reply.finishStream(t)

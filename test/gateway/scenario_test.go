@@ -102,16 +102,37 @@ func (s *scenario) startProvider(o provider.Options) *provider.Server {
 	return p
 }
 
+// strictBounds turns off the estimates and the lowering of output limits, so that a case can compute
+// each reservation.
+var strictBounds = object{
+	"count_tokens": false, "fit_output": false, "forward_unknown": false, "hosted_search": false, "unbilled_errors": false,
+	"image_tokens": 0, "search_tokens": 0, "limit_field": "", "timeout": "10m",
+}
+
+// withDefaults removes strictBounds from a gateway's configuration.
+func withDefaults(config object) object {
+	for _, d := range config["deployments"].([]object) {
+		maps.DeleteFunc(d, func(key string, _ any) bool { return strictBounds[key] != nil })
+	}
+	return config
+}
+
+// mainName differs for each provider, because a gateway learns of failures by the deployment's name.
+func mainName(p *provider.Server) string {
+	return "main-" + strings.TrimSuffix(p.URL[strings.LastIndex(p.URL, ":")+1:], "/v1")
+}
+
 // deployment returns the configuration of a deployment, with additional settings.
 func deployment(name string, p *provider.Server, settings object) object {
 	d := object{"name": name, "url": p.URL, "provider": "fake", "key_file": "provider.key", "context_window": 200_000}
+	maps.Copy(d, strictBounds)
 	maps.Copy(d, settings)
 	return d
 }
 
 // passThrough returns a gateway configuration that sends every priced model to one provider.
 func passThrough(p *provider.Server, settings object) object {
-	return object{"deployments": []object{deployment("main", p, settings)}}
+	return object{"deployments": []object{deployment(mainName(p), p, settings)}}
 }
 
 // withFallback returns a gateway configuration whose alias "smart" tries deployments in order.

@@ -4,6 +4,7 @@ package gateway
 
 import (
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -166,7 +167,7 @@ func (f *faults) endPeriodInPartition() {
 // spare was used within its lifetime.
 func (l *load) checkSpares() {
 	calls, used := l.calls(), 0
-	if requests := l.provider.Bill().Requests; requests > len(calls) {
+	if requests := len(slices.DeleteFunc(l.provider.Bill().Calls, isProbe)); requests > len(calls) {
 		l.t.Errorf("the provider got %d requests for %d reservations", requests, len(calls))
 	}
 	for _, c := range calls {

@@ -82,7 +82,7 @@ func (s *scenario) checkProposal(action modelcall.Action, call uint64, exact boo
 
 func uncheckedToolCallIsRefused(t *testing.T, s *scenario) {
 	p, first := s.basic()
-	second := s.newGateway(object{"deployments": []object{deployment("main", p, nil)}})
+	second := s.newGateway(passThrough(p, nil))
 	a, other := s.newAgent(dollar, "--supervised"), s.newAgent(dollar, "--supervised")
 	for _, api := range textAPIs {
 		r := request{api: api, stream: api != responses}

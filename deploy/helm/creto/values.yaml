@@ -132,7 +132,6 @@ gateway:
   # Settings of gateway.yaml (docs/reference/inference-config.md), such as deployments and aliases:
   #   deployments:
   #     - name: anthropic
-  #       defaults: recommended
   #       url: https://api.anthropic.com/v1
   #       key_file: /etc/creto/providers/anthropic
   config: {}

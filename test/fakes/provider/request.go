@@ -1,6 +1,7 @@
 package provider
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/json"
 	"fmt"
@@ -53,7 +54,7 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request, rt route) {
 	if status == http.StatusOK || x.script.Billed && status == int(x.script.Status) {
 		x.count()
 	}
-	if s.keep {
+	if s.keep || bytes.Contains(body, []byte(`"Say OK."`)) {
 		x.call.Header, x.call.Body = r.Header.Clone(), body
 	}
 	x.index = s.record(&x.call)

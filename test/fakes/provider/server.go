@@ -19,7 +19,8 @@ import (
 type Options struct {
 	Addr string // default: a free port on 127.0.0.1
 	Key  string // if set, requests need it as a bearer token, x-api-key or api-key
-	// KeepRequests stores each request's headers and body in its [Call].
+	// KeepRequests stores each request's headers and body in its [Call]. Those of a gateway's probe
+	// are always stored, so that a load test can tell it from other calls.
 	KeepRequests bool
 	// Cloud issues the credentials that the cloud routes accept, besides Key.
 	Cloud *cloud.Server

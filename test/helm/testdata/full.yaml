@@ -22,7 +22,7 @@ gateway:
   tlsSecret: "n"
   extraVolumes: *volumes
   extraVolumeMounts: *mounts
-  config: {deployments: [{name: main, defaults: recommended, url: "https://provider.example.org/v1"}]}
+  config: {deployments: [{name: main, url: "https://provider.example.org/v1"}]}
 sandbox:
   enabled: true
   namespace: sandboxes

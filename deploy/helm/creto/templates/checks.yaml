@@ -31,7 +31,7 @@
 {{- if $v.gateway.enabled -}}
   {{- $_ := required "gateway.credentialsSecret is required: create it from the files of `creto inference register`" $v.gateway.credentialsSecret -}}
   {{- if not $v.gateway.config.deployments -}}
-    {{- fail "gateway.config.deployments is empty; add one with a name, a url and defaults: recommended" -}}
+    {{- fail "gateway.config.deployments is empty; add one with a name and a url" -}}
   {{- end -}}
   {{- $account := $v.gateway.serviceAccount | default dict -}}
   {{- if and (not (dig "create" true $account)) (or (not $account.name) $account.annotations $account.labels) -}}
