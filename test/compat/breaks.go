@@ -72,6 +72,20 @@ var Breaks = []Break{
 	},
 	{Changelog: "Go's `Request.Erasable` and `Agent.Action` are gone.", Test: "TestGoAPI", Report: "sdk/go.(*Agent).Action: removed"},
 	{Changelog: "Go's `Request.Erasable` and `Agent.Action` are gone.", Test: "TestGoAPI", Report: "sdk/go.Request.Erasable: removed"},
+	{
+		Changelog: "`creto run` does not start Copilot CLI without a model.",
+		Test:      "TestReleasedScripts",
+		Report:    "run_own_login.txt",
+		Old:       "exec creto run --agent bot --inference-url https://127.0.0.1:1 -- ./copilot\nstderr 'without a budget'\n",
+		New:       "exit 1 creto run --agent bot --inference-url https://127.0.0.1:1 -- ./copilot\n",
+	},
+	{
+		Changelog: "`creto run` needs `--client` for a wrapper that names a coding agent",
+		Test:      "TestReleasedScripts",
+		Report:    "supervised.txt",
+		Old:       "-- sh -c env @openai/codex@latest",
+		New:       "--client generic -- sh -c env @openai/codex@latest",
+	},
 }
 
 const createGone = "creto account create --parent bot --name customer:gone -q\n"
