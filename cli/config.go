@@ -92,15 +92,15 @@ a gateway.yaml without cluster, and an mcp.yaml with auth: oauth, as files of a 
 func checkConfigFile(env *cmdenv.Env, c *cobra.Command, file string) error {
 	cfg, _, err := cmdenv.NodeConfig(env, c, file)
 	if err != nil {
-		return checkGatewayFile(env, file, err)
+		return checkGatewayFile(file, err)
 	}
 	if path := cfg.Path(cfg.Inference.Config); cfg.Inference.Enabled() {
-		if _, err := gateway.LoadNodeConfig(path, gateway.Node{}, cmdenv.FileWarnings(env, path)); err != nil {
+		if _, err := gateway.LoadNodeConfig(path, gateway.Node{}); err != nil {
 			return exit.LocalError(fmt.Errorf("inference.config: %w", err))
 		}
 	}
 	if path := cfg.Path(cfg.MCP.Config); cfg.MCP.Enabled() {
-		if _, err := mcpgateway.LoadNodeConfig(path, cmdenv.FileWarnings(env, path)); err != nil {
+		if _, err := mcpgateway.LoadNodeConfig(path); err != nil {
 			return exit.LocalError(fmt.Errorf("mcp.config: %w", err))
 		}
 	}
@@ -108,7 +108,7 @@ func checkConfigFile(env *cmdenv.Env, c *cobra.Command, file string) error {
 }
 
 // checkGatewayFile chooses a loader by the file's keys. It returns nodeErr for any other file.
-func checkGatewayFile(env *cmdenv.Env, path string, nodeErr error) error {
+func checkGatewayFile(path string, nodeErr error) error {
 	type server struct{ Auth string }
 	var keys struct {
 		Cluster, Deployments any
@@ -117,15 +117,15 @@ func checkGatewayFile(env *cmdenv.Env, path string, nodeErr error) error {
 	text, _ := yamlfile.Read(path) // nodeErr or the loader reports what is wrong with the file
 	_ = yamlfile.Peek(text, &keys)
 	var err error
-	switch warn := cmdenv.FileWarnings(env, path); {
+	switch {
 	case keys.Cluster != nil:
-		_, err = gateway.LoadConfig(path, warn)
+		_, err = gateway.LoadConfig(path)
 	case keys.Deployments != nil:
-		_, err = gateway.LoadNodeConfig(path, gateway.Node{}, warn)
+		_, err = gateway.LoadNodeConfig(path, gateway.Node{})
 	case slices.Contains(keys.Servers, server{Auth: "oauth"}):
-		_, err = mcpgateway.LoadNodeConfig(path, warn)
+		_, err = mcpgateway.LoadNodeConfig(path)
 	case keys.Servers != nil:
-		_, err = mcpgateway.LoadConfig(path, "", warn)
+		_, err = mcpgateway.LoadConfig(path, "")
 	default:
 		return nodeErr
 	}

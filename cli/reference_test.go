@@ -114,7 +114,7 @@ func sharedNotes(t *testing.T, top *cobra.Command) []sharedNote {
 		title, command, start string
 		paragraphs            int
 	}{
-		{"Amounts", "quota raise", "An amount with", 1},
+		{"Amounts", "quota raise", "For a meter with a scale", 1},
 		{"Quota names", "quota raise", "QUOTA is", 1},
 		{"Configuration directory", "apply", "The configuration is", 5},
 		{"Policy files", "policy check", "Hard policies", 4},

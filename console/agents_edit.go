@@ -11,7 +11,7 @@ import (
 	"github.com/creto-systems/creto/access/names"
 	"github.com/creto-systems/creto/access/workload"
 	"github.com/creto-systems/creto/meter/budgets"
-	"github.com/creto-systems/creto/meter/money"
+	"github.com/creto-systems/creto/meter/limits"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
 	"github.com/creto-systems/creto/oversight/approvalapi"
@@ -104,7 +104,7 @@ func (c *Console) agentSpec(r *request, name string) (spec agents.Spec, err erro
 		}
 	}
 	if amount := field("budget"); amount != "" {
-		budget, err := money.ParseBudget(amount + strings.ToUpper(field("currency")) + "/" + field("period"))
+		budget, err := limits.ParseBudget(amount + strings.ToUpper(field("currency")) + "/" + field("period"))
 		if err != nil {
 			return spec, asInputError(err)
 		}

@@ -9,6 +9,7 @@ import (
 	"github.com/creto-systems/creto/access/names"
 	"github.com/creto-systems/creto/console/budgetindex"
 	"github.com/creto-systems/creto/console/report"
+	"github.com/creto-systems/creto/internal/numeral"
 	"github.com/creto-systems/creto/meter/budgets"
 	"github.com/creto-systems/creto/meter/money"
 	"github.com/creto-systems/creto/nhi"
@@ -131,7 +132,9 @@ func amountIn(u budgets.Unit, n uint64) report.Amount {
 }
 
 // BaseLimit is the limit without raises, as a form field's value.
-func (b budgetView) BaseLimit() string { return money.Number(b.Quota.Limit, b.Currency) }
+func (b budgetView) BaseLimit() string {
+	return numeral.Clarify(money.Number(b.Quota.Limit, b.Currency))
+}
 
 // Span is the period as the CLI writes it.
 func (b budgetView) Span() string { return b.Quota.Period.Span(b.Quota.Last) }

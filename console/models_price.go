@@ -77,7 +77,7 @@ func (c *Console) priceModel(r *request) error {
 	}
 	notice := "The price was proposed. It applies once it is approved on this page."
 	if own.note != "" {
-		notice += " " + strings.Replace(own.note, "warning:", "Warning:", 1) + "."
+		notice += " " + own.note + "."
 	}
 	return c.done(r, r.Path("/prices"), notice)
 }
@@ -175,7 +175,9 @@ func addFormModel(r *request, book *price.Book) (_ *price.Book, note string, err
 	case like != "" || field("input") == "" || field("output") == "":
 		return nil, "", errors.New("enter either an input and an output price, or a model whose prices to copy; for an embedding model, the output price is 0")
 	}
-	prices, note = modelprice.WithCachePrices(book, name, prices)
+	if prices, note, err = modelprice.WithCachePrices(book, name, prices); err != nil {
+		return nil, "", fmt.Errorf("%w; for a model without a cache, enter the input price for both", err)
+	}
 	book, err = modelprice.Add(book, name, []price.Rate{{Prices: prices}})
 	return book, note, err
 }

@@ -19,7 +19,9 @@ import (
 	"github.com/creto-systems/creto/admin/budgetedit"
 	teamplan "github.com/creto-systems/creto/admin/team"
 	"github.com/creto-systems/creto/console/budgetindex"
+	"github.com/creto-systems/creto/internal/numeral"
 	meterkind "github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/meter/limits"
 	"github.com/creto-systems/creto/meter/money"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"
@@ -88,7 +90,7 @@ func (c *Console) readTeamForm(r *request, t *team) (f teamForm, s teamSupervisi
 		}
 	}
 	text := func(limit uint64, currency, span string) string {
-		return money.Format(limit, currency) + "/" + span
+		return numeral.Clarify(money.Format(limit, currency)) + "/" + span
 	}
 	if b := t.mainBudget(); b != nil {
 		f.Budget = text(b.Quota.Limit, b.Currency, b.Quota.Period.Span(b.Quota.Last))
@@ -114,7 +116,7 @@ func (f teamForm) parseBudget(label, text string) (*meterkind.QuotaBody, error) 
 	if !strings.ContainsFunc(amount, unicode.IsLetter) {
 		amount = strings.TrimSpace(amount) + f.Currency()
 	}
-	b, err := money.ParseBudget(amount + "/" + cmp.Or(period, "month"))
+	b, err := limits.ParseBudget(amount + "/" + cmp.Or(period, "month"))
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", label, err)
 	}

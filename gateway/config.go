@@ -156,17 +156,17 @@ var (
 )
 
 // LoadConfig reads and checks a configuration file. Relative paths in it start at its directory.
-func LoadConfig(path string, options ...yamlfile.Option) (*Config, error) {
-	return loadFile(path, nil, options)
+func LoadConfig(path string) (*Config, error) {
+	return loadFile(path, nil)
 }
 
-func loadFile(path string, node *Node, options []yamlfile.Option) (*Config, error) {
+func loadFile(path string, node *Node) (*Config, error) {
 	text, err := yamlfile.Read(path)
 	if err != nil {
 		return nil, err
 	}
 	c := new(Config)
-	if err = yamlfile.DecodeConfig(text, c, append(options, yamlfile.Amount("allowance"))...); err == nil {
+	if err = yamlfile.DecodeConfig(text, c, yamlfile.Amount("allowance")); err == nil {
 		err = c.applyDefaults(text)
 	}
 	if c.Node = node; err == nil && node != nil {

@@ -15,7 +15,6 @@ import (
 	"github.com/creto-systems/creto/gateway/platform"
 	"github.com/creto-systems/creto/gateway/wire"
 	"github.com/creto-systems/creto/internal/ctxtime"
-	"github.com/creto-systems/creto/internal/yamlfile"
 	"github.com/creto-systems/creto/nhi"
 )
 
@@ -39,8 +38,8 @@ type Node struct {
 }
 
 // LoadNodeConfig is [LoadConfig] for a gateway that runs in a node.
-func LoadNodeConfig(path string, node Node, options ...yamlfile.Option) (*Config, error) {
-	c, err := loadFile(path, &node, options)
+func LoadNodeConfig(path string, node Node) (*Config, error) {
+	c, err := loadFile(path, &node)
 	if err == nil {
 		c.DataDir, c.Cluster.KeyFile = node.DataDir, node.KeyFile
 	}

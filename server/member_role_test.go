@@ -136,7 +136,6 @@ func (s *memberTenant) testEveryRPC(t *testing.T) {
 		r := s.requestsFor(p.agent)
 		r["GetQuota"] = &cretov1.GetQuotaRequest{Tenant: tenant, Account: p.agent.account[:], LinkId: s.me.link[:]}
 		r["GetBookText"] = &cretov1.GetBookTextRequest{Tenant: tenant, Sha256: s.calls.book[:], Call: p.open}
-		r["GetMeter"] = &cretov1.GetMeterRequest{Tenant: tenant, Name: map[*person]string{s.ada: "cost_usd", s.bob: "images"}[p]}
 		r["ListCredentials"] = &cretov1.ListCredentialsRequest{Tenant: tenant, Holder: p.agent.id[:]}
 		r["ListApprovals"] = &cretov1.ListApprovalsRequest{Tenant: tenant, Involving: p.id[:]}
 		r["PrepareApproval"] = prepareRequest(s.Tenant, p.id)
@@ -148,7 +147,7 @@ func (s *memberTenant) testEveryRPC(t *testing.T) {
 		return r
 	}
 	own, foreign := requests(s.ada), requests(s.bob)
-	noSubject := []protoreflect.Name{"Submit", "GetTenant", "GetDimensions", "GetHeads", "GetConsistency", "ListBooks", "ListCalls", "GetControls", "LookupName", "GetNames", "ListIdentities", "ListTokens", "ListRuns"}
+	noSubject := []protoreflect.Name{"Submit", "GetTenant", "GetDimensions", "GetHeads", "GetConsistency", "GetMeter", "ListBooks", "ListCalls", "GetControls", "LookupName", "GetNames", "ListIdentities", "ListTokens", "ListRuns"}
 	for credential, cc := range map[string]*grpc.ClientConn{"SVID": s.dialMember(registry.Human, s.ada.id), "session": s.dial(0, s.ada.session, false)} {
 		check := func(m protoreflect.MethodDescriptor) {
 			method := fmt.Sprintf("/%s/%s", m.Parent().FullName(), m.Name())

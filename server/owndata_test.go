@@ -197,7 +197,6 @@ func TestAgentRoleOnEveryRPC(t *testing.T) {
 	g := s.newCallSigner()
 	own["GetBookText"] = &cretov1.GetBookTextRequest{Tenant: s.Tenant[:], Sha256: g.book[:], Call: g.reserve(s.me)}
 	foreign["GetBookText"] = &cretov1.GetBookTextRequest{Tenant: s.Tenant[:], Sha256: g.book[:], Call: g.reserve(s.other)}
-	own["GetMeter"] = &cretov1.GetMeterRequest{Tenant: s.Tenant[:], Name: "cost_usd"}
 	s.submit(s.dial(0, s.ReadToken, false), s.AuthorityKey, s.event(s.Tenant, s.Authority, sandboxkind.SetTemplate, testTemplate))
 	for who, requests := range map[*strictAgent]map[protoreflect.Name]proto.Message{s.me: own, s.other: foreign} {
 		body, _ := (&sandboxkind.CreateBody{Template: testTemplate.Name, Timeout: 1e9, Wait: sandboxkind.MaxWait, Network: sandboxkind.NetworkPolicy, Secrets: []string{sandboxkind.RunSecret}}).Encode()
@@ -209,7 +208,6 @@ func TestAgentRoleOnEveryRPC(t *testing.T) {
 		requests["GetRun"] = &cretov1.GetRunRequest{Tenant: s.Tenant[:], Claim: r.Index}
 	}
 	s.messageRequests(t, own, foreign)
-	foreign["GetMeter"] = &cretov1.GetMeterRequest{Tenant: s.Tenant[:], Name: "images"}
 	// DeleteBudget, Settle and CancelApproval are denied here because the token lacks their actions.
 	forTokens := map[protoreflect.Name]bool{"Record": true, "Reserve": true, "SetBudget": true, "RequestApproval": true, "ClaimApproval": true, "ReportApproval": true, "CommentOnApproval": true, "FilterOperations": true, "ReportSupervisionGap": true}
 	// These validate the empty request before they find that the token lacks their actions.
@@ -219,7 +217,7 @@ func TestAgentRoleOnEveryRPC(t *testing.T) {
 	} {
 		forTokens[name] = true
 	}
-	shared := map[protoreflect.Name]bool{"Submit": true, "GetTenant": true, "GetDimensions": true, "GetHeads": true, "GetConsistency": true, "GetTrust": true, "Join": true, "ListSandboxTemplates": true, "GetMailboxKeys": true, "ListCalls": true, "ListRuns": true}
+	shared := map[protoreflect.Name]bool{"Submit": true, "GetTenant": true, "GetDimensions": true, "GetHeads": true, "GetConsistency": true, "GetMeter": true, "GetTrust": true, "Join": true, "ListSandboxTemplates": true, "GetMailboxKeys": true, "ListCalls": true, "ListRuns": true}
 	for credential, cc := range map[string]*grpc.ClientConn{"SVID": s.dialMember(registry.Agent, s.me.id), "token": s.dial(0, s.me.token, false)} {
 		limited := 0
 		check := func(m protoreflect.MethodDescriptor) {

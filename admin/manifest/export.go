@@ -13,7 +13,6 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/creto-systems/creto/meter/kind"
-	"github.com/creto-systems/creto/meter/money"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/oversight/policy"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -46,6 +45,7 @@ func Export(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID, r
 	if err != nil {
 		return nil, err
 	}
+	stored := map[*Quota]*cretov1.Counter{}
 	for id, a := range current {
 		if id != tenant {
 			spec.Accounts[name(id)], ids[name(id)] = &Account{a.GetType(), a.GetClosedIndex() != 0}, id
@@ -54,10 +54,8 @@ func Export(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID, r
 			if c.GetFromAbove() {
 				continue
 			}
-			q := &Quota{
-				Account: name(id), Meter: c.GetMeter(), Period: c.GetPeriod(), Limit: new(c.GetLimitSet()), Mode: c.GetMode(), Anchor: uint8(c.GetAnchor()), Burst: c.GetBurst(),
-				Each: c.Each, Beyond: c.GetBeyond(), Carry: c.GetCarry(), CarryLeast: c.GetCarryLeast(),
-			}
+			q := &Quota{Account: name(id), Meter: c.GetMeter(), Period: c.GetPeriod(), Mode: c.GetMode(), Anchor: uint8(c.GetAnchor())}
+			stored[q] = c
 			if c.GetUntilNs() != 0 {
 				q.Until = time.Unix(0, c.GetUntilNs()).UTC().Format(time.RFC3339Nano)
 			}
@@ -99,7 +97,12 @@ func Export(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID, r
 	if err := spec.exportSignIn(ctx, conn, tenant, name); err != nil {
 		return nil, err
 	}
+	definitions, err := spec.quotaMeters(ctx, Config{Conn: conn, Tenant: tenant}, nil)
+	if err != nil {
+		return nil, err
+	}
 	for _, q := range spec.Quotas {
+		q.spellAmounts(stored[q], definitions[q.Meter])
 		if readable && spec.Meters[q.Meter] == nil {
 			q.writeAsBudget()
 		}
@@ -109,14 +112,9 @@ func Export(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID, r
 
 // writeAsBudget reverses expandBudget, if a budget can express the quota.
 func (q *Quota) writeAsBudget() {
-	code, ok := money.Currency(q.Meter)
-	if !ok {
-		return
-	}
 	budget := *q
-	budget.Meter, budget.Period, budget.Limit = "", "", nil
-	budget.Budget = money.Amount(*q.Limit).String() + code + "/" + q.Period
-	if read := budget; read.expandBudget() == nil && read.name() == q.name() && *read.Limit == *q.Limit {
+	budget.Meter, budget.Period, budget.Limit, budget.Budget = "", "", "", string(q.Limit)+"/"+q.Period
+	if read := budget; read.expandBudget() == nil && read.name() == q.name() {
 		*q = budget
 	}
 }

@@ -4,12 +4,12 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"maps"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 
+	"github.com/creto-systems/creto/internal/lazy/regexp"
 	"github.com/creto-systems/creto/internal/yamlfile"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/sandbox/sandboxspec"
@@ -41,17 +41,18 @@ func Load(dir string) (*Manifest, error) {
 		if filepath.Base(name) == IDsFile {
 			into = &ids
 		}
-		inUnit := unitAmounts{}
-		doc, err := decodeStrict(b, into, spec.warnAbout(name), inUnit.collect())
+		doc, err := decodeStrict(b, into)
 		if err != nil {
 			return nil, fmt.Errorf("read %s: %w", name, err)
 		}
 		if part, ok := into.(*Manifest); ok {
-			for i, amounts := range inUnit {
-				part.Quotas[i].inUnit = amounts
-			}
-			if err := spec.checkTemplateBudgets(name, doc, part); err != nil {
+			if err := checkEmptyLimits(doc); err != nil {
 				return nil, fmt.Errorf("read %s: %w", name, err)
+			}
+			for i, q := range part.Quotas {
+				if q != nil { // add refuses it
+					q.source = quotaSource{name, doc, fmt.Sprintf("quotas[%d]", i)}
+				}
 			}
 			if err := spec.add(part); err != nil {
 				return nil, fmt.Errorf("read %s: %w", name, err)
@@ -72,29 +73,27 @@ func Load(dir string) (*Manifest, error) {
 }
 
 // decodeStrict decodes YAML or JSON, and refuses unknown and repeated keys.
-func decodeStrict(text []byte, into any, options ...yamlfile.Option) (*yamlfile.Document, error) {
+func decodeStrict(text []byte, into any) (*yamlfile.Document, error) {
 	doc, err := yamlfile.Parse(text)
 	if err != nil {
 		return nil, err
 	}
-	return doc, doc.Decode(into, append(options, yamlfile.Name("group", "filters"), yamlfile.Count("budget", "budgets"),
-		yamlfile.Text("description", "name", "address", "from"))...)
+	return doc, doc.Decode(into, yamlfile.Name("group", "filters"), yamlfile.Text("description", "name", "address", "from"),
+		yamlfile.Count("budget", "budgets", "max_budget", "limit", "each", "burst", "beyond", "carry", "carry_least"))
 }
 
-// checkTemplateBudgets checks how one file writes the budgets of its templates.
-func (spec *Manifest) checkTemplateBudgets(file string, doc *yamlfile.Document, part *Manifest) error {
-	warn := func(warning string) { spec.Warnings = append(spec.Warnings, file+": "+warning) }
-	for _, name := range slices.Sorted(maps.Keys(part.SandboxTemplates)) {
-		if err := sandboxspec.CheckBudgetKeys(doc, "sandbox_templates."+name, warn); err != nil {
-			return err
+// limitKey matches the keys that set a limit or say how it counts.
+var limitKey = regexp.MustCompile(`^(?:quotas\[\d+\]|sandbox_templates\..+)\.\w+$|^meters\..+\.scale$|\.budgets(?:\[\d+\])?$`)
+
+// checkEmptyLimits refuses a limit's key without a value. That is usually an unfinished edit, and would
+// count as no limit. An empty account is the tenant.
+func checkEmptyLimits(doc *yamlfile.Document) error {
+	for _, key := range doc.EmptyPaths() {
+		if limitKey.MatchString(key) && (doc.IsNull(key) || !strings.HasSuffix(key, ".account")) {
+			return doc.ErrorAt(key, "give this key a value, or remove it")
 		}
 	}
 	return nil
-}
-
-// warnAbout collects the warnings about a file.
-func (spec *Manifest) warnAbout(file string) yamlfile.Option {
-	return yamlfile.Warn(func(warning string) { spec.Warnings = append(spec.Warnings, file+": "+warning) })
 }
 
 func (spec *Manifest) add(part *Manifest) error {
@@ -146,7 +145,7 @@ func (spec *Manifest) add(part *Manifest) error {
 func (spec *Manifest) readPrices(dir string) error {
 	seen := make(map[string]bool)
 	for _, b := range spec.Prices {
-		if err := b.read(dir, spec.warnAbout(filepath.Join(dir, b.File))); err != nil {
+		if err := b.read(dir); err != nil {
 			return fmt.Errorf("price book %s: %w", cmp.Or(b.File, b.ID), err)
 		}
 		name := bookName(b.body.ID, b.body.Effective)

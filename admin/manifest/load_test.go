@@ -14,7 +14,11 @@ func TestFilesAreReadStrictly(t *testing.T) {
 	for _, tt := range []struct{ text, ids, want string }{
 		{"quotas: [{meter: x, period: day, limit: 0}]", "null", ""},
 		{"quotas: [{meter: x, period: day}]", "{}", "limit is required"},
-		{"quotas: [{meter: x, period: day, limit: -1}]", "{}", `line 1: quotas[0].limit is "-1": expected a whole number`},
+		{"quotas: [{meter: x, period: day, limit: -1}]", "{}", `line 1: quotas[0].limit is "-1": the amount "-1" is not a whole number`},
+		{"quotas: [{budget: 1.250USD/month}]", "{}", `line 1: quotas[0].budget is "1.250USD/month": ambiguous number; write 1.25 or 1250`},
+		{"quotas: [{meter: x, period: day, limit: 5, each: }]", "{}", "line 1: quotas[0].each is empty: give this key a value"},
+		{"quotas: [{account: , budget: 5USD/day}]", "{}", "quotas[0].account is empty"},
+		{"sign_in: {rules: [{group: g, budgets: }]}", "{}", "sign_in.rules[0].budgets is empty"},
 		{"quotas: [{meter: x, period: day, limit: 1, mode: notify}]\nquotas: [{meter: y, period: day, limit: 5}]", "{}", "duplicate key quotas"},
 		{`{"accounts": {}} {"quotas": []}`, "{}", "unexpected content"},
 		{"quotas: [{meter: x, period: 24h, limit: 1}, {meter: x, period: 12h, limit: 1}]", "{}", "conflicts with :x/24h"},

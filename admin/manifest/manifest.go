@@ -30,7 +30,7 @@ type Manifest struct {
 
 	SandboxTemplates map[string]*sandboxspec.Template `json:"sandbox_templates,omitempty"`
 
-	// Warnings lists what Export had to omit, or the doubtful values that Load found.
+	// Warnings lists what Export had to omit.
 	Warnings []string `json:"-"`
 
 	// IDs maps account paths to ledger IDs. It is stored separately, in IDsFile.
@@ -66,20 +66,19 @@ type Quota struct {
 	Account    string   `json:"account,omitempty"` // path; none = the tenant
 	Meter      string   `json:"meter,omitempty"`
 	Period     string   `json:"period,omitempty"`
-	Limit      *uint64  `json:"limit,omitempty"`
+	Limit      Amount   `json:"limit,omitempty"`
 	Budget     string   `json:"budget,omitempty"` // such as 5USD/day, instead of meter, period and limit
 	Mode       string   `json:"mode,omitempty"`   // default block
 	Anchor     uint8    `json:"anchor,omitempty"`
 	Thresholds []uint16 `json:"thresholds,omitempty"`
-	Burst      uint64   `json:"burst,omitempty"`
-	Each       *uint64  `json:"each,omitempty"`
-	Beyond     uint64   `json:"beyond,omitempty"`
-	Carry      uint64   `json:"carry,omitempty"`
-	CarryLeast uint64   `json:"carry_least,omitempty"`
+	Burst      Amount   `json:"burst,omitempty"`
+	Each       Amount   `json:"each,omitempty"`
+	Beyond     Amount   `json:"beyond,omitempty"`
+	Carry      Amount   `json:"carry,omitempty"`
+	CarryLeast Amount   `json:"carry_least,omitempty"`
 	Until      string   `json:"until,omitempty"` // of mode observe, RFC 3339
 
-	inUnit   map[string]limits.Amount // by key; their fields are 0 until resolved is set
-	resolved bool
+	source quotaSource
 }
 
 // check refuses what cannot be made, before anything is.
@@ -114,7 +113,7 @@ func (spec *Manifest) check(ids map[string]nhi.ID) error {
 		if q.Account != "" && spec.Accounts[q.Account] == nil {
 			return fmt.Errorf("quota %s: account %s is not defined", q.name(), q.Account)
 		}
-		b, err := q.body(nhi.ID{1})
+		b, err := q.body(nil)
 		if err != nil {
 			return fmt.Errorf("quota %s: %w", q.name(), err)
 		}
@@ -165,7 +164,7 @@ func parseDigest(text string) (nhi.Digest, error) {
 	return nhi.Digest(b), nil
 }
 
-// expandBudget sets the meter, period and limit of a quota that is written as a budget.
+// expandBudget sets the meter and period of a quota that is written as a budget.
 func (q *Quota) expandBudget() error {
 	if q.Budget == "" {
 		return nil
@@ -174,22 +173,24 @@ func (q *Quota) expandBudget() error {
 	if err != nil {
 		return err
 	}
-	// These are stored integers, so 1 would mean a billionth.
-	if q.Meter != "" || q.Period != "" || q.Limit != nil || q.Each != nil || q.Burst|q.Beyond|q.Carry|q.CarryLeast != 0 || len(q.inUnit) > 0 {
+	if q.Meter != "" || q.Period != "" || q.Limit+q.Each+q.Burst+q.Beyond+q.Carry+q.CarryLeast != "" {
 		return fmt.Errorf("budget %q cannot be combined with meter, period, limit, each, burst, beyond or carry", q.Budget)
 	}
-	q.Meter, q.Period, q.Limit = b.Meter, b.Period.Span(b.Last), &b.Limit
+	q.Meter, q.Period = b.Meter, b.Period.Span(b.Last)
 	return nil
 }
 
 func (q *Quota) name() string { return q.Account + ":" + q.Meter + "/" + q.Period }
 
-func (q *Quota) body(account nhi.ID) (*kind.QuotaBody, error) {
-	if q.Limit == nil {
+// body returns the quota for a placeholder account. Without m, it checks what needs no definition.
+func (q *Quota) body(m *limits.Meter) (*kind.QuotaBody, error) {
+	if q.Limit == "" && q.Budget == "" {
 		return nil, errors.New("limit is required; use 0 to block all usage")
 	}
-	b := &kind.QuotaBody{
-		Account: account, Meter: q.Meter, Limit: *q.Limit, Mode: kind.Block, Anchor: q.Anchor, Thresholds: q.Thresholds, Burst: q.Burst, Each: q.Each, Beyond: q.Beyond,
+	b := &kind.QuotaBody{Account: nhi.ID{1}, Meter: q.Meter, Mode: kind.Block, Anchor: q.Anchor, Thresholds: q.Thresholds}
+	complete, err := q.storeAmounts(b, m)
+	if err != nil {
+		return nil, err
 	}
 	var ok bool
 	if b.Period, b.Last, ok = kind.ParseSpan(q.Period); !ok || b.Period.Span(b.Last) != q.Period {
@@ -200,9 +201,6 @@ func (q *Quota) body(account nhi.ID) (*kind.QuotaBody, error) {
 			return nil, fmt.Errorf("unknown mode %q", q.Mode)
 		}
 	}
-	if q.Carry != 0 || q.CarryLeast != 0 {
-		b.Carry = &kind.Carry{Min: q.CarryLeast, Max: q.Carry}
-	}
 	if q.Until != "" {
 		t, err := time.Parse(time.RFC3339Nano, q.Until)
 		if err != nil {
@@ -210,7 +208,7 @@ func (q *Quota) body(account nhi.ID) (*kind.QuotaBody, error) {
 		}
 		b.Until = t.UnixNano()
 	}
-	if len(q.inUnit) > 0 && !q.resolved { // the plan checks the rest
+	if !complete { // the plan checks the rest
 		return b, kind.CheckMeter(q.Meter)
 	}
 	return b, b.Check()

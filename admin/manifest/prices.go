@@ -31,12 +31,12 @@ type Book struct {
 	Effective string `json:"effective,omitempty"` // RFC 3339
 	SHA256    string `json:"sha256,omitempty"`
 
-	body      *kind.BookBody // set by read
-	content   *price.Book    // set by read if there is a file
-	ambiguous error          // about a value with two readings; it stops only a book that the cluster lacks
+	body    *kind.BookBody // set by read
+	content *price.Book    // set by read if there is a file
+	text    string         // of that file
 }
 
-func (b *Book) read(dir string, warn yamlfile.Option) error {
+func (b *Book) read(dir string) error {
 	if b.File == "" {
 		hash, err := parseDigest(b.SHA256)
 		if err != nil {
@@ -57,8 +57,8 @@ func (b *Book) read(dir string, warn yamlfile.Option) error {
 	if err != nil {
 		return err
 	}
-	_, b.ambiguous = invoicing.ParseBook(text)
-	if b.content, err = invoicing.ParseBook(text, warn, yamlfile.Lenient()); err == nil {
+	b.text = string(text)
+	if b.content, err = invoicing.ParseBook(text); err == nil {
 		b.body, err = invoicing.BookBody(b.content)
 	}
 	return err
@@ -98,8 +98,10 @@ func planPrices(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.I
 		if i := slices.IndexFunc(current, func(o *cretov1.PriceBook) bool { return bytes.Equal(o.GetSha256(), b.SHA256[:]) }); i >= 0 {
 			old = current[i]
 			current = slices.Delete(current, i, i+1)
-		} else if book.ambiguous != nil {
-			return nil, fmt.Errorf("price book %s: %w", book.File, book.ambiguous)
+		} else if book.File != "" { // a book that the cluster has can no longer change
+			if err := invoicing.CheckNewBook([]byte(book.text), spec.catalog(ctx, Config{Conn: conn, Tenant: tenant})); err != nil {
+				return nil, fmt.Errorf("price book %s: %w", book.File, err)
+			}
 		}
 		step := Change{Diff: Diff{Resource: "price book", Name: bookName(b.ID, b.Effective), To: bookText(b.Currency, b.SHA256[:])}}
 		same := old.GetId() == b.ID && old.GetCurrency() == b.Currency && old.GetEffectiveNs() == b.Effective

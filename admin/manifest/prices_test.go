@@ -35,8 +35,8 @@ func TestAmbiguousBookIsRefusedUnlessStored(t *testing.T) {
 		}
 	}
 	m, err := Load(dir)
-	if err != nil || len(m.Warnings) != 1 || !strings.Contains(m.Warnings[0], "book.txt: line 1: ") {
-		t.Fatalf("got %+v, %v; want one warning about the book", m, err)
+	if err != nil {
+		t.Fatal(err)
 	}
 	if _, err := planPrices(t.Context(), bookList{}, nhi.ID{1}, m); err == nil || !strings.Contains(err.Error(), "U+2013") {
 		t.Errorf("new book: got %v, want an error about the dash", err)

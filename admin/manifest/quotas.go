@@ -61,11 +61,7 @@ func (p *Plan) planQuotas(ctx context.Context, cfg Config, spec *Manifest, curre
 		case !m.Definition.GetStandard():
 			return nil, fmt.Errorf("budget %q: the tenant defines its own meter %s; use meter, period and limit instead", q.Budget, q.Meter)
 		}
-		doubts, err := q.resolveAmounts(m)
-		if err != nil {
-			return nil, fmt.Errorf("quota %s: %w", q.name(), err)
-		}
-		b, err := q.body(nhi.ID{1})
+		b, err := q.body(&m)
 		if err != nil {
 			return nil, fmt.Errorf("quota %s: %w", q.name(), err)
 		}
@@ -74,8 +70,10 @@ func (p *Plan) planQuotas(ctx context.Context, cfg Config, spec *Manifest, curre
 			return nil, err
 		}
 		want := &cretov1.Counter{
-			Meter: q.Meter, LimitSet: b.Limit, Mode: b.Mode.String(), Anchor: uint32(b.Anchor), Burst: b.Burst, Each: b.Each, Beyond: b.Beyond, Carry: q.Carry, CarryLeast: q.CarryLeast,
-			UntilNs: b.Until,
+			Meter: q.Meter, LimitSet: b.Limit, Mode: b.Mode.String(), Anchor: uint32(b.Anchor), Burst: b.Burst, Each: b.Each, Beyond: b.Beyond, UntilNs: b.Until,
+		}
+		if b.Carry != nil {
+			want.Carry, want.CarryLeast = b.Carry.Max, b.Carry.Min
 		}
 		if b.Until != 0 && b.Until <= now { // it has begun to block by itself, as the files say
 			want.Mode, want.UntilNs = kind.Block.String(), 0
@@ -97,7 +95,7 @@ func (p *Plan) planQuotas(ctx context.Context, cfg Config, spec *Manifest, curre
 			p.Warnings = append(p.Warnings, m.Warnings()...)
 		}
 		stored := counters[q.Account]
-		for _, warning := range slices.Concat(doubts, limits.EndedRaises(stored.Find(b), m), []string{limits.Restart(b, stored.Quotas())}) {
+		for _, warning := range slices.Concat(limits.EndedRaises(stored.Find(b), m), []string{limits.Restart(b, stored.Quotas())}) {
 			if warning != "" {
 				p.Warnings = append(p.Warnings, fmt.Sprintf("quota %s: %s", q.name(), warning))
 			}

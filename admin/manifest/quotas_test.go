@@ -35,12 +35,12 @@ func TestLimitsAreReadAsInCommands(t *testing.T) {
 	quota := func(keys string) string { return meters + "quotas: [{period: day, " + keys + "}]" }
 	for text, want := range map[string]string{
 		quota("meter: gpu, limit: 3600s, each: 2.5"):              "3600000, block, each 2500|3600 s, block, each 2.5 s|",
-		quota("meter: gpu, limit: 1s, burst: 20, mode: throttle"): "1 s, throttle, burst 0.02 s|quota :gpu/day: burst: 0.02 s",
+		quota("meter: gpu, limit: 1s, burst: 20, mode: throttle"): "write 20s, or 0.02s if",
 		quota("meter: gpu, limit: 1s, burst: 2s, mode: throttle"): "burst is more than the limit",
-		quota("meter: gpu, limit: 3600"):                          "3600, block|3.6 s, block|quota :gpu/day: limit: 3.6 s (a whole number",
+		quota("meter: gpu, limit: 3600"):                          `a.yaml: line 2: quotas[0].limit is "3600": the amount "3600" needs a unit`,
 		quota("meter: gpu, limit: 3600.0"):                        "3600000, block|3600 s, block|",
 		quota("meter: gpu, limit: 2h"):                            `the unit of meter gpu is "s"`,
-		quota("meter: gpu, limit: 1.000"):                         "without thousands separators",
+		quota("meter: gpu, limit: 1.000"):                         "write 1 or 1000",
 		quota("meter: gpus, limit: 3"):                            "|no meter gpus is defined;",
 		quota("meter: gpus, limit: 3s"):                           "no meter gpus is defined to give it a unit",
 		quota("meter: seats, limit: 3"):                           "|meter seats aggregates by max",
@@ -62,7 +62,7 @@ func TestLimitsAreReadAsInCommands(t *testing.T) {
 func TestDoubtfulTemplateBudgetIsRefused(t *testing.T) {
 	for value, want := range map[string]string{
 		"20.000USD": `max_budget is "20.000USD": ambiguous number; write 20 or 20000`,
-		"null":      "write an amount such as 20USD, or remove the key",
+		"null":      "give this key a value, or remove it",
 	} {
 		dir := t.TempDir()
 		text := `sandbox_templates: {a: {image: "oci:/a", digest: "sha256:` + strings.Repeat("a", 64) + `", max_budget: ` + value + "}}"

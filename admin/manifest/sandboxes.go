@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/creto-systems/creto/internal/numeral"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	"github.com/creto-systems/creto/sandbox/daemon/driver"
@@ -126,6 +127,9 @@ func (spec *Manifest) exportSandboxTemplates(ctx context.Context, conn grpc.Clie
 	if status.Code(err) == codes.PermissionDenied {
 		spec.Warnings = append(spec.Warnings, "sandbox templates are omitted, because your role cannot read them")
 		return nil
+	}
+	for _, t := range spec.SandboxTemplates {
+		t.Budget, t.MaxBudget = numeral.Clarify(t.Budget), numeral.Clarify(t.MaxBudget)
 	}
 	return err
 }

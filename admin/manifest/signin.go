@@ -16,6 +16,7 @@ import (
 	access "github.com/creto-systems/creto/access/kind"
 	"github.com/creto-systems/creto/access/signinrule"
 	"github.com/creto-systems/creto/internal/loopback"
+	"github.com/creto-systems/creto/internal/numeral"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/money"
 	"github.com/creto-systems/creto/nhi"
@@ -154,7 +155,7 @@ func signInOf(b *access.RulesBody, accountPath func(nhi.ID) string) *SignIn {
 			Group: r.Group, Account: accountPath(r.Account), Scope: r.Actions, Roles: &granted, DataClass: r.DataClass,
 			Budgets: mapSlice(b.BudgetsOf(r.Group), func(b access.Budget) string {
 				currency, _ := kind.MoneyCurrency(b.Meter)
-				return strings.ReplaceAll(money.Format(b.Limit, currency), " ", "") + "/" + b.Period.Span(b.Last)
+				return numeral.Clarify(money.Number(b.Limit, currency)+currency) + "/" + b.Period.Span(b.Last)
 			}),
 			Alerts: slices.ContainsFunc(b.BudgetsOf(r.Group), func(b access.Budget) bool { return b.Alert }),
 		})

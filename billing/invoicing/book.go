@@ -4,12 +4,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
+
+	"google.golang.org/grpc"
 
 	"github.com/creto-systems/creto/billing"
 	"github.com/creto-systems/creto/billing/invoice"
 	"github.com/creto-systems/creto/internal/yamlfile"
 	"github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/meter/limits"
 	"github.com/creto-systems/creto/meter/price"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -18,34 +22,89 @@ import (
 // ParseBook parses and validates a price book written in YAML or JSON. The effective time may be a
 // date or have any offset; the book holds, and hashes, the same instant in UTC. Errors are of type
 // *price.BookError and give the line.
-func ParseBook(text []byte, options ...yamlfile.Option) (*price.Book, error) {
-	book, err := parseBook(text, options)
-	if err != nil {
-		return nil, &price.BookError{Problem: err.Error()}
-	}
-	return book, nil
+//
+// It reads every book that a cluster has accepted. One that is new must also pass CheckNewBook.
+func ParseBook(text []byte) (*price.Book, error) {
+	book, _, err := parseBook(text, yamlfile.Lenient())
+	return book, asBookError(err)
 }
 
-func parseBook(text []byte, options []yamlfile.Option) (*price.Book, error) {
+// CheckNewBook refuses a book with a value that has two readings, a key without a value, or a price
+// without a unit for a meter with a scale. Only an error of meters is no *price.BookError.
+func CheckNewBook(text []byte, meters limits.Catalog) error {
+	book, doc, err := parseBook(text, yamlfile.Decimals(), yamlfile.Count("per", "up_to", "units", "divide", "multiply"), yamlfile.Name("where"), yamlfile.Text("id"))
+	if err != nil {
+		return asBookError(err)
+	}
+	for _, key := range doc.EmptyPaths() {
+		if !doc.IsJSON() && strings.HasPrefix(key, "charges[") { // programs write null on purpose
+			return asBookError(doc.ErrorAt(key, "give this key a value, or remove it"))
+		}
+	}
+	checked := map[string]bool{}
+	for i, c := range book.Charges {
+		if c.Unit != "" || checked[c.Meter] || kind.CheckMeter(c.Meter) != nil {
+			continue
+		}
+		checked[c.Meter] = true
+		m, err := meters(c.Meter)
+		if err != nil {
+			return err
+		}
+		unit, scale := m.Definition.GetUnit(), int(m.Definition.GetScale())
+		switch {
+		case scale == 0:
+		case c.FromTable:
+			return asBookError(doc.ErrorAt("model_table", fmt.Sprintf("meter %s has a scale; price it in a charge with `unit: %s`", c.Meter, unit)))
+		default:
+			return asBookError(doc.ErrorAt(fmt.Sprintf("charges[%d].meter", i), fmt.Sprintf(
+				"the price can be per 1 %s or per %s; add `unit: %[1]s`, and for the latter also `convert: {multiply: 1%[3]s}`",
+				unit, m.InUnit(1), strings.Repeat("0", scale))))
+		}
+	}
+	return nil
+}
+
+func asBookError(err error) error {
+	if err == nil {
+		return nil
+	}
+	return &price.BookError{Problem: err.Error()}
+}
+
+func parseBook(text []byte, options ...yamlfile.Option) (*price.Book, *yamlfile.Document, error) {
 	doc, err := yamlfile.Parse(text)
 	if err != nil {
-		return nil, err
-	}
-	options = append(options, yamlfile.Count("per", "up_to", "units", "divide", "multiply"), yamlfile.Name("where"), yamlfile.Text("id"))
-	if doc.IsJSON() { // the form in which clusters and proofs store books
-		options = append(options, yamlfile.Lenient())
+		return nil, nil, err
 	}
 	if text, err = doc.Conform(new(price.Book), options...); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	book, err := price.ParseBook(text)
 	if invalid, ok := errors.AsType[*price.BookError](err); ok {
 		if invalid.Where == "" {
-			return nil, errors.New(invalid.Problem)
+			return nil, nil, errors.New(invalid.Problem)
 		}
-		return nil, doc.ErrorAt(invalid.Where, invalid.Problem)
+		return nil, nil, doc.ErrorAt(invalid.Where, invalid.Problem)
 	}
-	return book, err
+	return book, doc, err
+}
+
+// CheckUnlessApproved is CheckNewBook with a tenant's meters. It accepts a book that the tenant has
+// approved, which can no longer change.
+func CheckUnlessApproved(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID, book *price.Book, text []byte) error {
+	hash := book.Hash()
+	known, _ := cretov1.NewBillingServiceClient(conn).GetBook(ctx, &cretov1.GetBookRequest{Tenant: tenant[:], Sha256: hash[:]})
+	if known.GetBook().GetActivatedIndex() != 0 {
+		return nil
+	}
+	return CheckNewBook(text, func(name string) (limits.Meter, error) {
+		m, err := limits.ReadMeter(ctx, conn, tenant, name)
+		if limits.Denied(err) { // a key without a read token can publish
+			return limits.StandardMeters(name)
+		}
+		return m, err
+	})
 }
 
 // BookBody returns the event body that the proposer and the approver of a price book sign.

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/creto-systems/creto/meter/limits"
 	"github.com/creto-systems/creto/meter/price"
 )
 
@@ -22,7 +23,7 @@ func TestParseBookHashesTheInstant(t *testing.T) {
 	}
 }
 
-func TestParseBookErrors(t *testing.T) {
+func TestNewBookErrors(t *testing.T) {
 	for fields, want := range map[string]string{
 		"tiers: [{price: 0,75}]":                       `line 6: charges[0].tiers[0].price is "0,75": write numbers with a decimal point`,
 		"tiers: [{price: '0,75'}]":                     `line 6: charges[0].tiers[0].price is "0,75": write numbers with a decimal point`,
@@ -30,11 +31,29 @@ func TestParseBookErrors(t *testing.T) {
 		"tiers: [{price: 2, per: 1.000}]":              `line 6: charges[0].tiers[0].per is "1.000": ambiguous number; write 1 or 1000`,
 		"tiers: [{price: -2}]":                         `line 6: charges[0].tiers[0].price is "-2": negative`,
 		"tiers: [{price: 2}], where: {model: [“big”]}": "line 6: charges[0].where.model[0] is \"“big”\": the typographic quotes",
-		"unit: s": "line 5: charges[0].tiers: ",
+		"tiers: [{price: 2, per: }]":                   "line 6: charges[0].tiers[0].per is empty: give this key a value",
+		"unit: s":                                      "line 5: charges[0].tiers: ",
 	} {
 		text := "id: b\ncurrency: CHF\neffective: 2026-09-01\ncharges:\n- {id: c, meter: m,\n  " + fields + "}"
-		if _, err := ParseBook([]byte(text)); err == nil || !strings.Contains(err.Error(), want) {
+		if err := CheckNewBook([]byte(text), limits.StandardMeters); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want %q", fields, err, want)
 		}
+	}
+}
+
+func TestScaledMeterNeedsAUnit(t *testing.T) {
+	book := func(fields string) []byte {
+		return []byte("id: b\ncurrency: EUR\neffective: 2026-09-01\ncharges:\n- {id: c, meter: gpu_seconds, " + fields + "}")
+	}
+	stored := book("tiers: [{price: 0.01}]")
+	const want = "line 5: charges[0].meter is \"gpu_seconds\": the price can be per 1 s or per 0.001 s; add `unit: s`, and for the latter also `convert: {multiply: 1000}`"
+	if err := CheckNewBook(stored, limits.StandardMeters); err == nil || !strings.Contains(err.Error(), want) {
+		t.Errorf("got %v, want %q", err, want)
+	}
+	if b, err := ParseBook(stored); err != nil || b.Charges[0].Unit != "" {
+		t.Errorf("got %+v, %v; want a stored book as it is written", b, err)
+	}
+	if err := CheckNewBook(book("unit: s, tiers: [{price: 1.875, up_to: 1.875}, {price: 2.000}]"), limits.StandardMeters); err != nil {
+		t.Errorf("got %v, want decimals to be valid", err)
 	}
 }

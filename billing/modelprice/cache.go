@@ -1,6 +1,7 @@
 package modelprice
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -19,13 +20,16 @@ var cacheMeters = []struct{ meter, label string }{
 	{kind.TokensCacheWriteHour, "one-hour cache writes"}, {kind.TokensCacheWrite12Hours, "12-hour cache writes"},
 }
 
+// ErrNoCachePrices means that a model's cache prices were omitted and cannot be derived.
+var ErrNoCachePrices = errors.New("the book has no model of its family to take them from")
+
 // WithCachePrices completes the token prices that a person gave for a model. Each missing cache price
 // has the same ratio to the input price as in the newest model of the family that has a discount for
 // cache reads. A model that already has such a discount keeps its own ratios. Without either, the
-// prices stay as they are, and the cache costs the input price.
+// person must give the prices of cache reads and writes, or the error is ErrNoCachePrices.
 //
 // The note says what was assumed, for the person. It is empty if nothing was.
-func WithCachePrices(book *price.Book, name string, given map[string]price.Decimal) (prices map[string]price.Decimal, note string) {
+func WithCachePrices(book *price.Book, name string, given map[string]price.Decimal) (prices map[string]price.Decimal, note string, _ error) {
 	source, theirs := cacheSource(book, name)
 	if source == "" {
 		var missing []string
@@ -35,10 +39,9 @@ func WithCachePrices(book *price.Book, name string, given map[string]price.Decim
 			}
 		}
 		if len(missing) == 0 {
-			return given, ""
+			return given, "", nil
 		}
-		return given, fmt.Sprintf("warning: %s of %s cost the input price, because the book has no model of its family with cache prices. "+
-			"Most providers charge much less for reads, and some more for writes", strings.Join(missing, " and "), name)
+		return nil, "", fmt.Errorf("model %s needs prices for %s: %w", name, strings.Join(missing, " and "), ErrNoCachePrices)
 	}
 	prices = maps.Clone(given)
 	var derived []string
@@ -50,9 +53,9 @@ func WithCachePrices(book *price.Book, name string, given map[string]price.Decim
 		}
 	}
 	if len(derived) == 0 {
-		return given, ""
+		return given, "", nil
 	}
-	return prices, fmt.Sprintf("%s takes the cache ratios of %s: %s %s per million tokens", name, source, strings.Join(derived, ", "), book.Currency)
+	return prices, fmt.Sprintf("%s takes the cache ratios of %s: %s %s per million tokens", name, source, strings.Join(derived, ", "), book.Currency), nil
 }
 
 // cacheSource returns the model whose ratios apply to a name, and its standard prices, or "".

@@ -1,6 +1,7 @@
 package modelprice
 
 import (
+	"errors"
 	"slices"
 	"strings"
 	"testing"
@@ -28,14 +29,20 @@ func TestWithCachePrices(t *testing.T) {
 		{"claude-opus-5", "", "0.8 8 8", "ratios of claude-opus-5:"},
 		{"gpt-6", "", "2.666667 8 8", "ratios of gpt-5:"},
 		{"gpt-6", "1", "1 8 8", ""},
-		{"gpt-6-mini", "", "8 8 8", "warning: cache reads and cache writes of gpt-6-mini cost the input price"},
-		{"birch", "1", "1 8 8", "warning: cache writes of birch cost"},
+		{"gpt-6-mini", "", "", "gpt-6-mini needs prices for cache reads and cache writes"},
+		{"birch", "1", "", "birch needs prices for cache writes"},
 	} {
 		given := map[string]price.Decimal{kind.TokensInput: price.MustParse("0.000008")}
 		if c.read != "" {
 			given[kind.TokensCacheRead], _ = ParsePerMillion(c.read)
 		}
-		prices, note := WithCachePrices(book, c.name, given)
+		prices, note, err := WithCachePrices(book, c.name, given)
+		if err != nil || c.want == "" {
+			if c.want != "" || !errors.Is(err, ErrNoCachePrices) || !strings.Contains(err.Error(), c.note) {
+				t.Errorf("%+v: got the error %v", c, err)
+			}
+			continue
+		}
 		next, err := Add(book, c.name, []price.Rate{{Prices: prices}})
 		if err != nil {
 			t.Fatal(err)

@@ -1,4 +1,5 @@
-// Package priced finds the dimensions that prices read, which ingestion must keep.
+// Package priced finds what stored prices rely on: the dimensions that ingestion must keep, and the
+// scales of meters.
 package priced
 
 import (

@@ -38,8 +38,8 @@ type Options struct {
 	table.Format
 	// Currency is the book's currency. A currency column must agree with it.
 	Currency string
-	// Dimensions names the columns that select usage. If it is nil, all other columns do, except
-	// comments.
+	// Dimensions names the columns that select usage. If it is nil, they are model, provider and tool,
+	// and any other must be a comment.
 	Dimensions []string
 }
 
@@ -49,8 +49,6 @@ type List struct {
 	Charges []price.Charge
 	// Notes tell the user what was skipped or assumed.
 	Notes []string
-	// Guessed lists the columns with unusual names that were taken for dimensions.
-	Guessed []string
 }
 
 // ErrCurrency is wrapped by the error for a row in another currency than the book's.
@@ -121,11 +119,11 @@ func (s *sheet) chooseDimensions(named []string) error {
 			s.dimensions = append(s.dimensions, dimension{column, named[i]})
 		case named != nil || slices.Contains(commentColumns, name):
 			s.Notes = append(s.Notes, fmt.Sprintf("ignored the column %q", column))
-		default:
+		case slices.Contains(usualDimensions, name):
 			s.dimensions = append(s.dimensions, dimension{column, name})
-			if !slices.Contains(usualDimensions, name) {
-				s.Guessed = append(s.Guessed, column)
-			}
+		default:
+			return s.table.Errorf(s.table.HeaderLine(), "the column %s can select usage or be a remark; pass --dimension NAME for each column that selects usage, "+
+				"or --dimension '' if none does", textfile.Quote(column))
 		}
 	}
 	return nil
@@ -215,18 +213,19 @@ func unitPrice(t price.Tier) price.Decimal {
 	return t.Price.Quo(*t.Per)
 }
 
-// unit returns the unit that a row's price is for. Without one, a charge prices the stored
-// integers, which for gpu_seconds are milliseconds.
+// unit returns the unit that a row's price is for. A meter without a scale needs none.
 func (s *sheet) unit(row table.Row, c *price.Charge) (string, error) {
 	written := s.option(row, "unit")
 	m, standard := s.standard[c.Meter]
 	switch {
 	case !standard:
-		return written, nil // checked against the meter's definition when usage is priced
+		return written, nil // publishing refuses a missing unit if the meter has a scale
 	case written != "" && !namesUnit(written, m.Unit):
 		return "", row.Errorf("unit", "%s is not the unit of meter %s, which is %q; put a multiple such as 1000000 in the column per", textfile.Quote(written), m.Name, m.Unit)
-	case m.Scale == 0, written == "" && strings.HasSuffix(m.Name, "_ns"): // the name says what is stored
+	case m.Scale == 0:
 		return "", nil
+	case written == "" && strings.HasSuffix(m.Name, "_ns"):
+		return "", row.Errorf("price", "it can be per second or per nanosecond of %s; write it per second and add a column unit with the value s", m.Name)
 	}
 	if per := c.Tiers[0].Per; written == "" && per != nil && strings.HasSuffix(per.String(), strings.Repeat("0", int(m.Scale))) {
 		return "", row.Errorf("per", "%s can count whole units (%s) or the stored 10^-%d parts of them; write it in whole units and add a column unit with the value %s",
@@ -242,16 +241,8 @@ func namesUnit(written, unit string) bool {
 }
 
 func (s *sheet) addCeilings() {
-	var unitless []string
 	for _, meter := range slices.Sorted(maps.Keys(s.ceilings)) {
 		c := s.ceilings[meter]
 		s.Charges = append(s.Charges, price.Charge{ID: "any other " + meter, Meter: meter, Unit: c.Unit, Ceiling: true, Tiers: c.Tiers})
-		if m, standard := s.standard[meter]; c.Unit == "" && (!standard || m.Scale > 0) {
-			unitless = append(unitless, meter)
-		}
-	}
-	if len(unitless) > 0 {
-		s.Notes = append(s.Notes, fmt.Sprintf("the prices of %s are per stored integer, which for a meter with a scale is a fraction of its unit; "+
-			"to price whole units, add a column unit", strings.Join(unitless, ", ")))
 	}
 }

@@ -66,16 +66,20 @@ has only its hash.
 Signed by a human with the billing role or by the tenant's authority (--as).`,
 		Example: "  creto price publish prices.yaml --as ada", Args: cmdenv.ExactArgs("FILE"),
 		RunE: func(c *cobra.Command, args []string) error {
-			book, err := env.ReadBook(args[0])
+			file, err := env.ReadBookFile(args[0])
 			if err != nil {
 				return err
 			}
+			book := file.Book
 			body, err := invoicing.BookBody(book)
 			if err != nil {
 				return err
 			}
 			return signing.Act(c.Context(), env, signing.ByActor, func(ctx context.Context, w *signing.Actor) error {
 				tenant := w.Tenant()
+				if err := file.CheckIn(ctx, w.Client, tenant); err != nil {
+					return err
+				}
 				known, err := cretov1.NewBillingServiceClient(w.Client).GetBook(ctx, &cretov1.GetBookRequest{Tenant: tenant[:], Sha256: body.SHA256[:]})
 				if b := known.GetBook(); err == nil && b.ActivatedIndex != nil && !b.GetStored() {
 					err := w.Together(func() error { return invoicing.StoreBook(ctx, w, book) })

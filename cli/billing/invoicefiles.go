@@ -20,7 +20,6 @@ import (
 	"github.com/creto-systems/creto/internal/durable"
 	"github.com/creto-systems/creto/internal/lazy/regexp"
 	"github.com/creto-systems/creto/internal/textfile"
-	"github.com/creto-systems/creto/internal/yamlfile"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/price"
 )
@@ -84,7 +83,7 @@ func (f *sourceFlags) read(ctx context.Context, env *cmdenv.Env, path string) (s
 		return src, nil, err
 	}
 	src.Log = log
-	src.Book, err = env.LoadBook(ctx, cmp.Or(f.book, src.Invoice.Book.SHA256), yamlfile.Lenient())
+	src.Book, err = env.LoadBook(ctx, cmp.Or(f.book, src.Invoice.Book.SHA256))
 	return src, log, err
 }
 
@@ -126,7 +125,7 @@ func readAdjusted(env *cmdenv.Env, text string, defaultBook *price.Book) (src in
 		return src, nil, err
 	}
 	if src.Book = defaultBook; len(files) == 3 {
-		src.Book, err = cmdenv.ReadStoredBook(env, files[2])
+		src.Book, err = env.ReadBook(files[2])
 	}
 	return src, nil, err
 }

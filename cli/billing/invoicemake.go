@@ -19,7 +19,6 @@ import (
 	"github.com/creto-systems/creto/cli/cmdenv"
 	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/evidence"
-	"github.com/creto-systems/creto/internal/yamlfile"
 	"github.com/creto-systems/creto/meter/price"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
@@ -175,7 +174,7 @@ func (o *makeOptions) request(ctx context.Context, env *cmdenv.Env) (req invoici
 		return req, err
 	}
 	if o.book != "" {
-		if req.Book, err = env.LoadBook(ctx, o.book, yamlfile.Lenient()); err != nil {
+		if req.Book, err = env.LoadBookToPrice(ctx, o.book); err != nil {
 			return req, err
 		}
 	}

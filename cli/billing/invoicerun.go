@@ -268,7 +268,7 @@ store its document, and --book if it does not store the price book.`,
 				}
 			}
 			if book != "" {
-				if cfg.Book, err = cmdenv.ReadStoredBook(env, book); err != nil {
+				if cfg.Book, err = env.ReadBook(book); err != nil {
 					return err
 				}
 			}

@@ -122,7 +122,7 @@ func readWithEvidence(env *cmdenv.Env, path, evidencePath, bookPath string) (src
 	if err != nil {
 		err = invoiceError(fmt.Errorf("%s: %w", evidencePath, err))
 	} else if src.Log, src.Book = proof, proof.Book; bookPath != "" {
-		src.Book, err = cmdenv.ReadStoredBook(env, bookPath)
+		src.Book, err = env.ReadBook(bookPath)
 	}
 	if err != nil {
 		return src, nil, errors.Join(err, f.Close())

@@ -80,7 +80,7 @@ func NewPriceCmd(env *cmdenv.Env) *cobra.Command {
 		Example: "  creto price check prices.yaml\n  creto price check prices.yaml -q",
 		Args:    cmdenv.ExactArgs("FILE"),
 		RunE: func(_ *cobra.Command, args []string) error {
-			b, err := env.ReadBook(args[0])
+			b, err := readNewBook(env, args[0])
 			if err != nil {
 				return err
 			}
@@ -107,9 +107,19 @@ and simulate commands work offline. A price book is a YAML or JSON file:
       ceiling: true                  # prices what no other charge covers
       tiers: [{price: 20, per: 1000000}]
 
-A tier also accepts up_to, flat, percent and packages. A charge also accepts unit, mode (graduated
-or volume), free, convert, event, discount, commitment, minimum and maximum. Usage that matches no
-charge is reported as unpriced, never priced at zero.`
+A charge for a meter with a scale needs its unit, such as "unit: s" for gpu_seconds. A tier also
+accepts up_to, flat, percent and packages. A charge also accepts mode (graduated or volume), free,
+convert, event, discount, commitment, minimum and maximum. Usage that matches no charge is reported
+as unpriced, never priced at zero.`
+
+// readNewBook reads a file that must pass the rules for a new book.
+func readNewBook(env *cmdenv.Env, name string) (*price.Book, error) {
+	f, err := env.ReadBookFile(name)
+	if err != nil {
+		return nil, err
+	}
+	return f.Book, f.CheckOffline()
+}
 
 func newPriceSimulateCmd(env *cmdenv.Env) *cobra.Command {
 	var book, usage, trace, log string
@@ -132,7 +142,12 @@ func newPriceSimulateCmd(env *cmdenv.Env) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			b, err := env.LoadBook(c.Context(), book)
+			var b *price.Book
+			if cmdenv.IsBookFile(book) {
+				b, err = readNewBook(env, book)
+			} else {
+				b, err = env.LoadBook(c.Context(), book)
+			}
 			if err != nil {
 				return err
 			}
@@ -305,10 +320,10 @@ models, at twice the price of the newest one in each family.`,
 	f := c.Flags()
 	f.StringVar(&from, "from", "litellm", "input format: litellm or csv")
 	f.StringVar(&id, "id", "imported", "ID of the new book")
-	f.StringVar(&currency, "currency", "USD", "currency of the prices")
+	f.StringVar(&currency, "currency", "USD", "currency of a CSV list's prices; LiteLLM's are in USD")
 	f.StringVar(&effective, "effective", "", "time at which the book takes effect (default: today)")
 	f.BoolVar(&fallbacks, "fallback-prices", false, "price new models of a known family at twice its newest model")
-	f.StringArrayVar(&sheet.Dimensions, "dimension", nil, "CSV column that selects usage (repeatable; default: all other columns except comments)")
+	f.StringArrayVar(&sheet.Dimensions, "dimension", nil, "CSV column that selects usage (repeatable; default: model, provider and tool)")
 	cmdenv.DecimalMarkFlag(c, &sheet.Format)
 	cmdenv.OneOf(c, "from", "litellm", "csv")
 	return cmdenv.NoDiscovery(c)

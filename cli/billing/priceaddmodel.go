@@ -29,8 +29,8 @@ import (
 var tokenPriceFlags = []struct{ name, short, meter, usage string }{
 	{"input", "", kind.TokensInput, "`PRICE` of a million input tokens"},
 	{"output", "o", kind.TokensOutput, "`PRICE` of a million output or reasoning tokens; also takes an output format, as in -o json"},
-	{"cache-read", "", kind.TokensCacheRead, "`PRICE` of a million tokens read from the cache (default: the family's ratio, or else --input)"},
-	{"cache-write", "", kind.TokensCacheWrite, "`PRICE` of a million tokens written to the cache (default: the family's ratio, or else --input)"},
+	{"cache-read", "", kind.TokensCacheRead, "`PRICE` of a million tokens read from the cache (default: the family's ratio)"},
+	{"cache-write", "", kind.TokensCacheWrite, "`PRICE` of a million tokens written to the cache (default: the family's ratio)"},
 	{"cache-write-hour", "", kind.TokensCacheWriteHour, "`PRICE` of a million tokens cached for an hour (default: the family's ratio, or else --cache-write)"},
 }
 
@@ -56,8 +56,8 @@ of prices:
   --from LIST              the model's entry in a LiteLLM price list, as a file or URL
 
 With --input and --output, a cache price that you omit has the same ratio to the input price as in
-the newest model of the family, such as claude-opus. The command prints these prices. For a model
-without a family, the cache costs the input price.
+the newest model of the family, such as claude-opus. The command prints these prices. A model without
+a family needs --cache-read and --cache-write.
 
 The version applies once a second person approves it; the command prints how. Gateways then serve
 the model without a restart. Signed by a human with the billing role (--as), or by the tenant's
@@ -153,21 +153,24 @@ func (o *addModelOptions) parse(ctx context.Context, env *cmdenv.Env) error {
 
 // addCachePrices completes --input and --output for each model. It uses one version of the book, so
 // that a correction gives all versions the same prices.
-func (o *addModelOptions) addCachePrices(book *price.Book) {
+func (o *addModelOptions) addCachePrices(book *price.Book) error {
 	if len(o.prices) == 0 {
-		return
+		return nil
 	}
 	o.listed = map[string][]price.Rate{}
 	for _, name := range o.names {
-		prices, note := modelprice.WithCachePrices(book, name, o.prices)
+		prices, note, missing := modelprice.WithCachePrices(book, name, o.prices)
 		// A script can repeat a command that gave the model the input price for its cache.
 		if same, err := modelprice.Add(book, name, []price.Rate{{Prices: o.prices}}); !o.replace && err == nil && len(modelprice.Diff(book, same)) == 0 {
 			prices, note = o.prices, ""
+		} else if missing != nil {
+			return exit.UsageError(missing, "pass --cache-read and --cache-write; for a model without a cache, give both the input price")
 		}
 		if o.listed[name] = []price.Rate{{Prices: prices}}; note != "" {
 			o.notes = append(o.notes, note)
 		}
 	}
+	return nil
 }
 
 // edit returns a copy of the book with the model.
@@ -216,7 +219,9 @@ func addModel(ctx context.Context, env *cmdenv.Env, w *signing.Actor, o *addMode
 	if err != nil {
 		return err
 	}
-	o.addCachePrices(book)
+	if err := o.addCachePrices(book); err != nil {
+		return err
+	}
 	next, err := o.editAll(book)
 	if err != nil {
 		return modelPriceError(err)

@@ -49,11 +49,5 @@ func importCSV(ctx context.Context, env *cmdenv.Env, path, id string, effective 
 	for _, note := range list.Notes {
 		env.Infof("%s", note)
 	}
-	for _, column := range list.Guessed {
-		env.Infof("warning: column %q is read as a dimension: a row with a value there prices only usage that has that value, and other usage costs the meter's highest price", column)
-	}
-	if len(list.Guessed) > 0 {
-		env.Infof("  hint: name each dimension column with --dimension, or pass --dimension '' for none; other columns are then ignored")
-	}
 	return &price.Book{ID: id, Currency: o.Currency, Effective: effective, Charges: list.Charges}, nil
 }

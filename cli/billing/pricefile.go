@@ -30,7 +30,7 @@ func readUsage(env *cmdenv.Env, path string) ([]price.Usage, error) {
 	if err != nil {
 		return nil, exit.LocalError(fmt.Errorf("read usage: %w", err))
 	}
-	usage, err := parseUsage(text, cmdenv.FileWarnings(env, path))
+	usage, err := parseUsage(text)
 	if err != nil {
 		return nil, exit.LocalError(fmt.Errorf("read usage: %s: %w", cmdenv.InputName(path), err),
 			"expected a list of {meter: NAME, units: N}, with optional dimensions in of: {NAME: VALUE}")
@@ -38,13 +38,13 @@ func readUsage(env *cmdenv.Env, path string) ([]price.Usage, error) {
 	return usage, nil
 }
 
-func parseUsage(text []byte, warn yamlfile.Option) ([]price.Usage, error) {
+func parseUsage(text []byte) ([]price.Usage, error) {
 	doc, err := yamlfile.Parse(text)
 	if err != nil {
 		return nil, err
 	}
 	var lines []usageLine
-	if err := doc.Decode(&lines, warn, yamlfile.Count("units"), yamlfile.Name("of")); err != nil {
+	if err := doc.Decode(&lines, yamlfile.Count("units"), yamlfile.Name("of")); err != nil {
 		return nil, err
 	}
 	out := make([]price.Usage, len(lines))

@@ -35,10 +35,10 @@ func importLiteLLM(ctx context.Context, env *cmdenv.Env, path, id, currency stri
 	if err != nil {
 		return nil, err
 	}
-	if book.Currency != "" && book.Currency != currency {
-		env.Infof("warning: the list's prices are in %s; --currency %s does not convert them", book.Currency, currency)
+	if book.Currency != currency {
+		return nil, exit.UsageError(fmt.Errorf("the list's prices are in %s, and --currency %s would not convert them", book.Currency, currency),
+			"omit --currency, or convert the prices in a CSV list and import that")
 	}
-	book.Currency = currency
 	for _, note := range notes {
 		env.Infof("not imported: %s", note)
 	}

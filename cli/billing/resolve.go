@@ -36,7 +36,7 @@ func resolveBook(ctx context.Context, env *cmdenv.Env, w *signing.Actor, text st
 		return hash, nil
 	}
 	if info, err := os.Stat(text); text == "-" || err == nil && !info.IsDir() {
-		book, err := cmdenv.ReadStoredBook(env, text)
+		book, err := env.ReadBook(text)
 		if err != nil {
 			return nhi.Digest{}, err
 		}

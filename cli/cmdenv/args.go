@@ -11,7 +11,6 @@ import (
 
 	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/ledger/verify"
-	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 )
 
@@ -47,37 +46,6 @@ func ParseAt(s string) (*uint64, error) {
 	}
 	index, err := ParseIndex("--at", s)
 	return &index, err
-}
-
-func ParseAmount(what, s string) (uint64, error) {
-	n, err := strconv.ParseUint(strings.ReplaceAll(s, "_", ""), 10, 63)
-	if err != nil {
-		return 0, exit.UsageError(fmt.Errorf("%s %q is not a whole number below 2^63", what, s))
-	}
-	return n, nil
-}
-
-// ParseQuantities parses METER=N arguments. A meter that comes twice is an error.
-func ParseQuantities(args []string) ([]verify.Quantity, error) {
-	var out []verify.Quantity
-	for _, a := range args {
-		meter, n, ok := strings.Cut(a, "=")
-		if !ok || meter == "" {
-			return nil, exit.UsageError(fmt.Errorf("%q is not METER=N", a))
-		}
-		if kind.CheckMeter(meter) != nil {
-			return nil, exit.UsageError(fmt.Errorf("invalid meter name %q", meter), "use a lowercase letter, then up to 63 lowercase letters, digits, '_', '.' or '-'")
-		}
-		if slices.ContainsFunc(out, func(q verify.Quantity) bool { return q.Meter == meter }) {
-			return nil, exit.UsageError(fmt.Errorf("meter %s is given twice", meter))
-		}
-		amount, err := ParseAmount("amount of "+meter, n)
-		if err != nil {
-			return nil, err
-		}
-		out = append(out, verify.Quantity{Meter: meter, N: amount})
-	}
-	return out, nil
 }
 
 // ParseTime parses a time: RFC 3339, the start of a date or month (UTC), or a duration before now

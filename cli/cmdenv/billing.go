@@ -13,33 +13,71 @@ import (
 	"github.com/creto-systems/creto/billing/pricebook"
 	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/internal/yamlfile"
+	"github.com/creto-systems/creto/meter/limits"
 	"github.com/creto-systems/creto/meter/price"
 	"github.com/creto-systems/creto/nhi"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
 
-// ReadBook reads a YAML or JSON price book from a file, or from stdin for "-".
-func (env *Env) ReadBook(path string, options ...yamlfile.Option) (*price.Book, error) {
+// A BookFile is a price book with the text that it was read from.
+type BookFile struct {
+	Book *price.Book
+	path string
+	text []byte
+}
+
+// ReadBookFile reads a YAML or JSON price book from a file, or from stdin for "-".
+func (env *Env) ReadBookFile(path string) (BookFile, error) {
 	text, err := env.ReadText(path, yamlfile.MaxSize)
 	if err != nil {
-		return nil, exit.LocalError(fmt.Errorf("read price book: %w", err))
+		return BookFile{}, exit.LocalError(fmt.Errorf("read price book: %w", err))
 	}
-	return ParseBook(path, text, append(options, FileWarnings(env, path))...)
+	return ParseBookFile(path, text)
 }
 
-// ReadStoredBook is ReadBook for a book that may be in force already, and so cannot be corrected.
-// It only warns about a value with two readings.
-func ReadStoredBook(env *Env, path string) (*price.Book, error) {
-	return env.ReadBook(path, yamlfile.Lenient())
+// ReadBook is ReadBookFile for a book that a cluster has, or that is only shown.
+func (env *Env) ReadBook(path string) (*price.Book, error) {
+	f, err := env.ReadBookFile(path)
+	return f.Book, err
 }
 
-// ParseBook parses the text of a price book file.
-func ParseBook(path string, text []byte, options ...yamlfile.Option) (*price.Book, error) {
-	book, err := invoicing.ParseBook(text, options...)
+// ParseBookFile parses the text of a price book file.
+func ParseBookFile(path string, text []byte) (f BookFile, err error) {
+	f = BookFile{path: path, text: text}
+	f.Book, err = invoicing.ParseBook(text)
+	return f, f.explain(err)
+}
+
+// CheckOffline applies the rules for a new book with the standard meters.
+func (f BookFile) CheckOffline() error {
+	return f.explain(invoicing.CheckNewBook(f.text, limits.StandardMeters))
+}
+
+// CheckIn applies the rules for a new book, unless the tenant has approved this one.
+func (f BookFile) CheckIn(ctx context.Context, cl *creto.Client, tenant nhi.ID) error {
+	return f.explain(invoicing.CheckUnlessApproved(ctx, cl, tenant, f.Book, f.text))
+}
+
+func (f BookFile) explain(err error) error {
 	if invalid, ok := errors.AsType[*price.BookError](err); ok {
-		invalid.Where = InputName(path)
+		invalid.Where = InputName(f.path)
+		return exit.LocalError(err)
 	}
-	return book, exit.LocalOr(err)
+	return err
+}
+
+// LoadBookToPrice is LoadBook for a book that will price a tenant's usage. A file must pass CheckIn.
+func (env *Env) LoadBookToPrice(ctx context.Context, text string) (*price.Book, error) {
+	if !IsBookFile(text) || len(env.Settings.Addrs) == 0 || env.Settings.Tenant.IsZero() {
+		return env.LoadBook(ctx, text)
+	}
+	f, err := env.ReadBookFile(text)
+	if err != nil {
+		return nil, err
+	}
+	return f.Book, env.TenantCall(ctx, func(ctx context.Context, cl *creto.Client, tenant []byte) error {
+		return f.CheckIn(ctx, cl, nhi.ID(tenant))
+	})
 }
 
 // IsBookID reports whether a --book value is a book's ID, and not a file, a path or a hash.
@@ -63,9 +101,9 @@ func parseBookHash(text string) (hash nhi.Digest, ok bool) {
 
 // LoadBook reads a price book from a file, or from the cluster by its hash or ID. An ID selects the
 // version that is in force now.
-func (env *Env) LoadBook(ctx context.Context, text string, options ...yamlfile.Option) (book *price.Book, err error) {
+func (env *Env) LoadBook(ctx context.Context, text string) (book *price.Book, err error) {
 	if IsBookFile(text) || len(env.Settings.Addrs) == 0 {
-		return env.ReadBook(text, options...)
+		return env.ReadBook(text)
 	}
 	err = env.TenantCall(ctx, func(ctx context.Context, cl *creto.Client, tenant []byte) (err error) {
 		hash, ok := parseBookHash(text)

@@ -56,14 +56,6 @@ func ExitSummary() string {
 	return strings.Join(parts, ", ") + "."
 }
 
-// StrictHelp describes the flag --strict of a command that applies files.
-const StrictHelp = "change nothing if reading the files gives a warning, such as for an ambiguous budget"
-
-// StrictError is the refusal of --strict. The warnings have been printed.
-func StrictError(path string) error {
-	return exit.LocalError(fmt.Errorf("--strict refuses %s because of the warnings above", path), "fix them, or omit --strict")
-}
-
 // exitOfOutcome is the one table from outcomes to exit codes.
 func exitOfOutcome(c verify.OutcomeCode) int {
 	switch c {

@@ -32,11 +32,6 @@ func (env *Env) ReadText(path string, max int64) ([]byte, error) {
 	return textfile.Read(path, max)
 }
 
-// FileWarnings prints the warnings about the values in a YAML or JSON file.
-func FileWarnings(env *Env, path string) yamlfile.Option {
-	return yamlfile.Warn(func(warning string) { env.Infof("warning: %s: %s", InputName(path), warning) })
-}
-
 // ReadJSON is ReadText for a JSON document. It reports the line of a syntax error.
 func (env *Env) ReadJSON(path string, max int64) ([]byte, error) {
 	text, err := env.ReadText(path, max)

@@ -89,7 +89,7 @@ func sizeSetting(name, env, flag, usage string, p func(*datadir.Config) *int64) 
 // NodeConfig reads a node's configuration: its file, then the environment, then flags. sources says where each value came
 // from. Defaults are filled in, and everything that is wrong is reported.
 func NodeConfig(env *Env, c *cobra.Command, path string) (cfg *datadir.Config, sources map[string]string, err error) {
-	base, err := datadir.LoadConfigAndWarn(path, func(warning string) { env.Infof("warning: %s", warning) })
+	base, err := datadir.LoadConfig(path)
 	if err != nil {
 		return nil, nil, exit.LocalError(err, "`creto init` creates node directories and their configuration")
 	}

@@ -23,9 +23,6 @@ func (env *Env) Prepare(c *cobra.Command) (err error) {
 	if err := s.Resolve(c, env.Getenv); err != nil {
 		return err
 	}
-	for _, warning := range s.warnings {
-		env.Infof("warning: %s", warning)
-	}
 	env.reportDiscovery()
 	s.chooseSession(env.Getenv, c)
 	s.supplyFromURL()

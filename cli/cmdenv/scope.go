@@ -12,7 +12,7 @@ import (
 
 // ResolveScopes parses --scope flags and resolves the account names in them.
 func ResolveScopes(ctx context.Context, env *Env, texts []string) ([]registry.Scope, error) {
-	scopes, err := parseScopes(texts)
+	scopes, err := parseScopes(ctx, env, texts)
 	for i := 0; err == nil && i < len(scopes); i++ {
 		scopes[i].Resource, err = ResolveResource(ctx, env, scopes[i].Resource)
 	}
@@ -29,7 +29,7 @@ func FormatScope(s registry.Scope) string {
 }
 
 // parseScopes parses ACTION[,ACTION…]:RESOURCE[:METER=MAX…].
-func parseScopes(texts []string) ([]registry.Scope, error) {
+func parseScopes(ctx context.Context, env *Env, texts []string) ([]registry.Scope, error) {
 	var out []registry.Scope
 	for _, t := range texts {
 		actions, rest, ok := strings.Cut(t, ":")
@@ -43,7 +43,7 @@ func parseScopes(texts []string) ([]registry.Scope, error) {
 			end--
 		}
 		s.Resource = strings.Join(parts[:end], ":")
-		caps, err := ParseQuantities(parts[end:])
+		caps, err := env.ParseQuantities(ctx, parts[end:])
 		if err != nil {
 			return nil, err
 		}

@@ -7,15 +7,15 @@ import (
 
 func TestParseScopes(t *testing.T) {
 	for _, text := range []string{"usage", ":", "usage:", ":x", "usage:account:x:tokens=", "usage:*:tokens=-1"} {
-		if got, err := parseScopes([]string{text}); err == nil {
+		if got, err := parseScopes(t.Context(), new(Env), []string{text}); err == nil {
 			t.Errorf("scope %q: got %v, want an error", text, got)
 		}
 	}
-	s, err := parseScopes([]string{"usage,quota.*:account:abc:tokens=5:calls=2"})
+	s, err := parseScopes(t.Context(), new(Env), []string{"usage,quota.*:account:abc:tokens=5:calls=2"})
 	if err != nil || s[0].Resource != "account:abc" || !slices.Equal(s[0].Actions, []string{"quota.*", "usage"}) || s[0].Caps["tokens"] != 5 || s[0].Caps["calls"] != 2 {
 		t.Errorf("scope: got %+v, %v", s, err)
 	}
-	if _, err := ParseQuantities([]string{"a=1", "a=2"}); err == nil {
+	if _, err := new(Env).ParseQuantities(t.Context(), []string{"a=1", "a=2"}); err == nil {
 		t.Error("a meter that comes twice: want an error")
 	}
 }

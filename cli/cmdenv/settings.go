@@ -51,8 +51,6 @@ type Settings struct {
 	Quiet          bool
 	NoWait         bool // for the confirmation of a change request
 
-	warnings []string // about values in ConfigFile
-
 	ConfigFile string
 	ReadyFile  string
 	Ready      *readyfile.File
@@ -298,7 +296,7 @@ func (s *Settings) readConfig(c *cobra.Command, getenv func(string) string) (val
 	if err != nil {
 		return nil, "", exit.LocalError(fmt.Errorf("read configuration: %w", err))
 	}
-	values, err = parseClientConfig(b, yamlfile.Warn(func(warning string) { s.warnings = append(s.warnings, path+": "+warning) }))
+	values, err = parseClientConfig(b)
 	if err != nil {
 		return nil, "", exit.LocalError(fmt.Errorf("read configuration %s: %w", path, err))
 	}
@@ -310,9 +308,9 @@ func (s *Settings) readConfig(c *cobra.Command, getenv func(string) string) (val
 const OwnConfig = "creto.own-config"
 
 // parseClientConfig parses a client's configuration strictly: every key is a setting.
-func parseClientConfig(b []byte, options ...yamlfile.Option) (map[string]string, error) {
+func parseClientConfig(b []byte) (map[string]string, error) {
 	var raw map[string]yaml.Node
-	if err := yamlfile.DecodeConfig(b, &raw, options...); err != nil {
+	if err := yamlfile.DecodeConfig(b, &raw); err != nil {
 		return nil, err
 	}
 	values := make(map[string]string, len(raw))

@@ -3,9 +3,7 @@ package meter
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
 	"github.com/creto-systems/creto/cli/exit"
@@ -19,8 +17,7 @@ import (
 
 const amountHelp = `
 
-An amount with a decimal point or a unit, such as 2.5 or 90s, is in the meter's unit. A plain whole
-number is the stored integer: for a meter with scale 3, 2500 means 2.5.`
+For a meter with a scale, such as gpu_seconds, write the unit or a decimal point: 90s or 2.5.`
 
 // An amount is a quantity argument, and the place of its stored value.
 type amount struct {
@@ -28,10 +25,20 @@ type amount struct {
 	stored *uint64
 }
 
-// parseAmount checks an argument's syntax. It sets *stored at once for a plain whole number;
-// otherwise resolveAmounts does.
+// parseAmount checks the syntax of a measured amount. resolveAmounts sets *stored.
 func parseAmount(what, text string, stored *uint64) (amount, error) {
 	a, err := limits.ParseAmount(what, text)
+	return newAmount(a, stored, err)
+}
+
+// parseLimit is parseAmount for a limit, or an addition to one.
+func parseLimit(what, text string, stored *uint64) (amount, error) {
+	a, err := limits.ParseLimit(what, text)
+	return newAmount(a, stored, err)
+}
+
+// newAmount sets *stored at once for a plain number, so that a usage error needs no connection.
+func newAmount(a limits.Amount, stored *uint64, err error) (amount, error) {
 	if err == nil && a.Plain() {
 		*stored, err = a.Stored(limits.Meter{})
 	}
@@ -43,19 +50,14 @@ func parseAmount(what, text string, stored *uint64) (amount, error) {
 
 func inUnit(a amount) bool { return !a.Plain() }
 
-// resolveAmounts stores the amounts that are in the meter's unit. It reads the meter's definition
-// only if there are any, so plain numbers need no permission to read.
-func resolveAmounts(ctx context.Context, cl *creto.Client, tenant nhi.ID, meter string, amounts ...amount) error {
-	if !slices.ContainsFunc(amounts, inUnit) {
-		return nil
-	}
-	m, err := limits.ReadMeter(ctx, cl, tenant, meter)
-	if err != nil {
-		return err
+// resolveAmounts stores amounts as the meter's definition says.
+func resolveAmounts(ctx context.Context, cl *creto.Client, tenant nhi.ID, meter string, amounts ...amount) (err error) {
+	if err := kind.CheckMeter(meter); err != nil {
+		return exit.UsageError(err)
 	}
 	for _, a := range amounts {
-		if *a.stored, err = a.Stored(m); err != nil {
-			return exit.UsageError(err)
+		if *a.stored, err = limits.Resolve(ctx, cl, tenant, meter, a.Amount, nil); err != nil {
+			return err
 		}
 	}
 	return nil
@@ -70,15 +72,14 @@ func parseLease(arg string) (uint64, error) {
 	return id, nil
 }
 
-// resolveLeaseAmount is resolveAmounts for the meter of a lease. It returns the meter if it had to
-// read it.
+// resolveLeaseAmount is resolveAmounts for the meter of a lease. It returns the meter, or "" if it
+// cannot read the lease.
 func resolveLeaseAmount(ctx context.Context, w *signing.Actor, lease uint64, a amount) (meter string, err error) {
-	if a.Plain() {
-		return "", nil
-	}
 	tenant := w.Tenant()
 	r, err := cretov1.NewMeterServiceClient(w.Client).GetLease(ctx, &cretov1.GetLeaseRequest{Tenant: tenant[:], LeaseId: lease})
-	if err != nil {
+	if a.Plain() && (limits.Denied(err) || creto.NotFound(err)) {
+		return "", nil // the ledger decides about the lease
+	} else if err != nil {
 		return "", fmt.Errorf("read the meter of lease %d: %w", lease, err)
 	}
 	return r.GetMeter(), resolveAmounts(ctx, w.Client, tenant, r.GetMeter(), a)
@@ -129,27 +130,4 @@ func explainScales(ctx context.Context, env *cmdenv.Env, cl *creto.Client, tenan
 			env.Infof("%s has scale %d: the limit %d (%s) is %s, and %s remain", m.Name, m.Definition.GetScale(), c.GetLimit(), c.GetPeriod(), m.InUnit(c.GetLimit()), m.InUnit(c.GetRemaining()))
 		}
 	}
-}
-
-// storedQuantities rewrites the METER=AMOUNT arguments that are in a meter's unit as stored integers.
-func storedQuantities(ctx context.Context, env *cmdenv.Env, args []string) ([]string, error) {
-	args = slices.Clone(args)
-	for i, arg := range args {
-		meter, text, ok := strings.Cut(arg, "=")
-		if !ok || kind.CheckMeter(meter) != nil {
-			continue // cmdenv.ParseQuantities reports it
-		}
-		var n uint64
-		a, err := parseAmount("amount of "+meter, text, &n)
-		if err == nil && !a.Plain() {
-			err = env.TenantCall(ctx, func(ctx context.Context, cl *creto.Client, tenant []byte) error {
-				return resolveAmounts(ctx, cl, nhi.ID(tenant), meter, a)
-			})
-		}
-		if err != nil {
-			return nil, err
-		}
-		args[i] = meter + "=" + strconv.FormatUint(n, 10)
-	}
-	return args, nil
 }

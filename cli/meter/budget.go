@@ -15,6 +15,7 @@ import (
 	"github.com/creto-systems/creto/cli/cmdenv"
 	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/cli/signing"
+	"github.com/creto-systems/creto/internal/numeral"
 	"github.com/creto-systems/creto/internal/shellword"
 	"github.com/creto-systems/creto/meter/budgets"
 	"github.com/creto-systems/creto/meter/kind"
@@ -77,7 +78,7 @@ on the account.`,
   creto budget set / 500USD/7d --mode notify --threshold 100`,
 		Args: accountAndAmount("AMOUNT/PERIOD"),
 		RunE: func(c *cobra.Command, args []string) error {
-			b, err := money.ParseBudget(strings.Join(args[1:], " "))
+			b, err := limits.ParseBudget(strings.Join(args[1:], " "))
 			if err != nil {
 				return exit.UsageError(err, cmdenv.BudgetHint)
 			}
@@ -339,6 +340,9 @@ or quota.raise on the account. Without that permission, use "creto budget reques
 // parseRaise parses +AMOUNT[/PERIOD].
 func parseRaise(text string) (units uint64, currency, period string, err error) {
 	amount, period, _ := strings.Cut(text, "/")
+	if err := numeral.Check(amount); err != nil {
+		return 0, "", "", exit.UsageError(fmt.Errorf("amount %w", err))
+	}
 	if units, currency, err = money.Parse(strings.TrimPrefix(amount, "+")); err != nil {
 		err = exit.UsageError(err, "write the raise as +2USD or +2USD/day")
 	}
@@ -365,7 +369,7 @@ func inMoney(env *cmdenv.Env, c *cobra.Command) *cobra.Command {
 		}); err != nil {
 			return err
 		}
-		return run(c, []string{account.String() + "/" + kind.MoneyMeter(currency) + "/" + found.GetPeriod(), money.Format(units, currency)})
+		return run(c, []string{account.String() + "/" + kind.MoneyMeter(currency) + "/" + found.GetPeriod(), numeral.Clarify(money.Format(units, currency))})
 	}
 	return c
 }

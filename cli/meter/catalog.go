@@ -122,8 +122,8 @@ func newMeterDefineCmd(env *cmdenv.Env) *cobra.Command {
 	c := &cobra.Command{
 		Use: "define NAME", Short: "Create or update a meter definition",
 		Long: `Create or update a meter definition. Earlier events keep their earlier definition. A custom
-meter overrides a standard meter of the same name. Quantities are scaled integers: with --scale
-3, the quantity 1500 means 1.5 units.
+meter overrides a standard meter of the same name. --scale is the number of decimal places: with
+3, the API's quantity 1500 means 1.5 units.
 
 A meter aggregates the events of --kind that match every --filter. --property selects the
 quantity to aggregate or, for unique_count, the dimension whose distinct values are counted. For

@@ -142,7 +142,7 @@ on the account.` + amountHelp,
 				return err
 			}
 			b := kind.QuotaBody{Account: account.ID, Meter: args[1]}
-			limit, err := parseAmount("limit", args[2], &b.Limit)
+			limit, err := parseLimit("limit", args[2], &b.Limit)
 			if err != nil {
 				return err
 			}
@@ -154,25 +154,25 @@ on the account.` + amountHelp,
 				b.Period = 0
 			}
 			err = o.parse(&b, func(flag, text string, to *uint64) error {
-				a, err := parseAmount(flag, text, to)
+				a, err := parseLimit(flag, text, to)
 				amounts = append(amounts, a)
 				return err
 			})
 			if err != nil {
 				return err
 			}
-			if slices.ContainsFunc(amounts, inUnit) {
-				err := env.TenantCall(c.Context(), func(ctx context.Context, cl *creto.Client, tenant []byte) error {
-					return resolveAmounts(ctx, cl, nhi.ID(tenant), b.Meter, amounts...)
-				})
-				if err != nil {
+			if !slices.ContainsFunc(amounts, inUnit) {
+				if err := o.check(&b); err != nil {
 					return err
 				}
 			}
-			if err := o.check(&b); err != nil {
-				return err
-			}
 			return signing.Act(c.Context(), env, signing.ByAuthority, func(ctx context.Context, w *signing.Actor) error {
+				if err := resolveAmounts(ctx, w.Client, w.Tenant(), b.Meter, amounts...); err != nil {
+					return err
+				}
+				if err := o.check(&b); err != nil {
+					return err
+				}
 				m, unreadable := limits.ReadMeter(ctx, w.Client, w.Tenant(), b.Meter)
 				r, err := o.set(ctx, env, w, account, &b, m)
 				if err != nil {

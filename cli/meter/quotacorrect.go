@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -37,7 +38,7 @@ func newQuotaCorrectCmd(env *cmdenv.Env) *cobra.Command {
 		Long: `Reduce the EXCESS or OVER amount that "creto quota get" shows. Reducing --excess frees quota.
 Reducing --over only lowers the bill. The reason is recorded in the log.
 
-Sign as the tenant authority or a tenant admin (--as), or as the identity that set the quota.`,
+Sign as the tenant authority or a tenant admin (--as), or as the identity that set the quota.` + amountHelp,
 		Example: "  creto quota correct bot tokens --period total --over 9_000 --reason 'stolen key, see case 12'",
 		Args:    cmdenv.ExactArgs("ACCOUNT", "METER"),
 		RunE: func(c *cobra.Command, args []string) error {
@@ -49,6 +50,7 @@ Sign as the tenant authority or a tenant admin (--as), or as the identity that s
 			if b.Period, _, err = parsePeriod("--period", o.period); err != nil {
 				return err
 			}
+			var amounts []amount
 			for _, n := range []struct {
 				flag, text string
 				to         *uint64
@@ -56,10 +58,15 @@ Sign as the tenant authority or a tenant admin (--as), or as the identity that s
 				if n.text == "" {
 					continue
 				}
-				// Up to 2^64−1, which says at least that much.
-				if *n.to, err = strconv.ParseUint(strings.ReplaceAll(n.text, "_", ""), 10, 64); err != nil {
-					return exit.UsageError(fmt.Errorf("%s %q is not a whole number below 2^64", n.flag, n.text))
+				// A counter that has overflowed shows 2^64−1, which no limit can be.
+				if *n.to, err = strconv.ParseUint(strings.ReplaceAll(n.text, "_", ""), 10, 64); err == nil && *n.to > kind.MaxAmount {
+					continue
 				}
+				a, err := parseAmount(n.flag, n.text, n.to)
+				if err != nil {
+					return err
+				}
+				amounts = append(amounts, a)
 			}
 			if o.start != "" {
 				t, err := time.Parse(time.RFC3339Nano, o.start)
@@ -68,10 +75,13 @@ Sign as the tenant authority or a tenant admin (--as), or as the identity that s
 				}
 				b.Start = t.UnixNano()
 			}
-			if err := b.Check(); err != nil {
+			if err := b.Check(); err != nil && !slices.ContainsFunc(amounts, inUnit) {
 				return exit.UsageError(err)
 			}
 			return signing.Act(c.Context(), env, signing.ByAuthority, func(ctx context.Context, w *signing.Actor) error {
+				if err := resolveAmounts(ctx, w.Client, w.Tenant(), b.Meter, amounts...); err != nil {
+					return err
+				}
 				if o.start == "" {
 					if b.Start, err = periodStart(ctx, env, w, &b); err != nil {
 						return err

@@ -70,11 +70,7 @@ in an erasable addendum, where prices and queries cannot use it.` + amountHelp,
 			return cmdenv.MinOneArg("METER=N")(c, args)
 		},
 		RunE: func(c *cobra.Command, args []string) error {
-			stored, err := storedQuantities(c.Context(), env, args)
-			if err != nil {
-				return err
-			}
-			q, err := cmdenv.ParseQuantities(stored)
+			q, err := env.ParseQuantities(c.Context(), args)
 			if err != nil {
 				return err
 			}

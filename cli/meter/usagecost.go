@@ -24,7 +24,6 @@ import (
 	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/evidence"
 	"github.com/creto-systems/creto/gateway/guardrail/dim"
-	"github.com/creto-systems/creto/internal/yamlfile"
 	"github.com/creto-systems/creto/meter/genai"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/money"
@@ -147,7 +146,7 @@ func (o *costOptions) read(ctx context.Context, env *cmdenv.Env) (book *price.Bo
 	if o.book == "" {
 		book, err = activeBook(ctx, env)
 	} else {
-		book, err = env.LoadBook(ctx, o.book, yamlfile.Lenient())
+		book, err = env.LoadBookToPrice(ctx, o.book)
 	}
 	return book, from, to, err
 }
@@ -194,7 +193,7 @@ was in force. A file or a hash prices the whole range.
 			if cmdenv.IsBookID(o.book) {
 				req.BookId = o.book
 			} else if o.book != "" {
-				if book, err = env.LoadBook(c.Context(), o.book, yamlfile.Lenient()); err != nil {
+				if book, err = env.LoadBookToPrice(c.Context(), o.book); err != nil {
 					return err
 				}
 				req.Book = string(book.Canonical())

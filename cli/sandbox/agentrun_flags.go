@@ -19,6 +19,7 @@ import (
 	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/cli/launch"
 	"github.com/creto-systems/creto/internal/durable"
+	"github.com/creto-systems/creto/internal/numeral"
 	"github.com/creto-systems/creto/oversight/origin"
 	"github.com/creto-systems/creto/sandbox/daemon/guest"
 	"github.com/creto-systems/creto/sandbox/egress"
@@ -89,6 +90,9 @@ func (r *agentRun) parse(c *cobra.Command, o commandOptions, args []string) (err
 		if value := c.Flag(name).Value.String(); given(name) && (value == "" || value == "-") {
 			return exit.UsageError(fmt.Errorf("--%s cannot be %q", name, value))
 		}
+	}
+	if err := numeral.Check(r.options.Budget); err != nil {
+		return exit.UsageError(fmt.Errorf("--budget %w", err))
 	}
 	if !path.IsAbs(o.dir) {
 		return exit.UsageError(fmt.Errorf("--workdir %q must be an absolute path in the sandbox", o.dir))

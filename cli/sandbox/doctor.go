@@ -31,7 +31,7 @@ Run it as the user that runs the node.`,
 		Args:        cmdenv.NoArgs,
 		Annotations: map[string]string{cmdenv.LocalOnly: "1"},
 		RunE: func(c *cobra.Command, _ []string) error {
-			config, err := daemon.LoadConfig(file, cmdenv.FileWarnings(env, file))
+			config, err := daemon.LoadConfig(file)
 			if err != nil {
 				return exit.LocalError(err)
 			}

@@ -104,7 +104,7 @@ func (o *sandboxOptions) runNode(ctx context.Context, env *cmdenv.Env) error {
 	if o.capacity < 0 || o.capacity > kind.MaxCapacity {
 		return exit.UsageError(fmt.Errorf("--capacity %d is not between 1 and %d", o.capacity, kind.MaxCapacity))
 	}
-	config, err := daemon.LoadConfig(o.config, cmdenv.FileWarnings(env, o.config))
+	config, err := daemon.LoadConfig(o.config)
 	if err != nil {
 		return exit.LocalError(err)
 	}

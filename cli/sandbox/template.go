@@ -1,6 +1,7 @@
 package sandbox
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,6 +14,7 @@ import (
 	"github.com/creto-systems/creto/cli/cmdenv"
 	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/cli/signing"
+	"github.com/creto-systems/creto/internal/numeral"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	"github.com/creto-systems/creto/sandbox/daemon/driver"
 	"github.com/creto-systems/creto/sandbox/daemon/image"
@@ -234,6 +236,9 @@ func templateBody(env *cmdenv.Env, name string, current *cretov1.SandboxPool, gi
 
 // changedBudget returns the body that sets the template's budget, or nil if the flags leave it as it is.
 func changedBudget(name string, current *cretov1.SandboxPool, given *sandboxspec.Template, flags *pflag.FlagSet) ([]byte, error) {
+	if err := cmp.Or(numeral.Check(given.Budget), numeral.Check(given.MaxBudget)); err != nil {
+		return nil, fmt.Errorf("budget %w", err)
+	}
 	old := sandboxspec.FromAPI(current.GetTemplate())
 	t := *old
 	override(flags.Changed("budget"), &t.Budget, given.Budget)

@@ -18,7 +18,6 @@ import (
 	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/cli/sample"
 	"github.com/creto-systems/creto/gateway"
-	"github.com/creto-systems/creto/meter/price"
 	"github.com/creto-systems/creto/server"
 	"github.com/creto-systems/creto/server/datadir"
 	"github.com/creto-systems/creto/server/readyfile"
@@ -163,11 +162,11 @@ func dev(ctx context.Context, env *cmdenv.Env, o *devOptions) (err error) {
 		defer provider.Close()
 		o.upstream.url, prices = url, "the sample's prices"
 	}
-	upstream, err := o.upstream.deployment(prices != "", cmdenv.FileWarnings(env, "--upstream-set"))
+	upstream, err := o.upstream.deployment(prices != "")
 	if err != nil {
 		return err
 	}
-	var book *price.Book
+	var book cmdenv.BookFile
 	var limits map[string]litellm.Limits
 	if o.sample {
 		if book, limits, err = parseDevPrices(env, prices, sample.Prices, ""); err != nil {
@@ -225,7 +224,7 @@ func dev(ctx context.Context, env *cmdenv.Env, o *devOptions) (err error) {
 		if err := addDevHumans(ctx, d, r); err != nil {
 			env.Infof("warning: %v", err)
 		}
-		if book != nil {
+		if book.Book != nil {
 			if err := activateDevPrices(ctx, env, d, r, book, limits != nil); err != nil {
 				return fmt.Errorf("activate %s: %w", cmdenv.SourceName(prices), err)
 			}
@@ -233,7 +232,7 @@ func dev(ctx context.Context, env *cmdenv.Env, o *devOptions) (err error) {
 		log := (&datadir.Config{Log: datadir.LogConfig{Level: cmp.Or(logLevel, "warn")}}).NewLogger(env.Err)
 		if upstream != nil {
 			upstream.AddModelLimits(limits)
-			config := &gateway.Config{PriceBook: book.ID, Admission: o.admission, Deployments: []gateway.DeploymentConfig{*upstream}}
+			config := &gateway.Config{PriceBook: book.Book.ID, Admission: o.admission, Deployments: []gateway.DeploymentConfig{*upstream}}
 			config.LabelRepositories = o.labels
 			gateway, startErr := startDevGateway(ctx, d, r, port, config, log)
 			if startErr != nil {

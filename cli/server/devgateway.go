@@ -32,7 +32,7 @@ type upstreamOptions struct {
 }
 
 // deployment returns the deployment that passes every priced model through, or nil without --upstream.
-func (o *upstreamOptions) deployment(hasPrices bool, options ...yamlfile.Option) (*gateway.DeploymentConfig, error) {
+func (o *upstreamOptions) deployment(hasPrices bool) (*gateway.DeploymentConfig, error) {
 	switch {
 	case o.url+o.keyFile+o.keyEnv+o.provider == "" && len(o.settings) == 0:
 		return nil, nil
@@ -59,7 +59,7 @@ func (o *upstreamOptions) deployment(hasPrices bool, options ...yamlfile.Option)
 	if probe := (gateway.DeploymentConfig{Name: d.Name, URL: "http://localhost", Provider: d.Provider}); probe.Complete() != nil {
 		return nil, exit.UsageError(errors.New("--upstream-provider must be 1 to 128 ASCII characters without spaces"))
 	}
-	if err := applySettings(d, o.settings, options); err != nil {
+	if err := applySettings(d, o.settings); err != nil {
 		return nil, exit.UsageError(fmt.Errorf("--upstream-set: %w", err))
 	}
 	if _, err := d.Key(); err != nil {
@@ -71,13 +71,13 @@ func (o *upstreamOptions) deployment(hasPrices bool, options ...yamlfile.Option)
 var settingName = regexp.MustCompile(`^[A-Za-z][\w.-]*$`)
 
 // applySettings decodes each NAME=VALUE as the line "NAME: VALUE" of a deployment in gateway.yaml.
-func applySettings(d *gateway.DeploymentConfig, settings []string, options []yamlfile.Option) error {
+func applySettings(d *gateway.DeploymentConfig, settings []string) error {
 	for _, setting := range settings {
 		name, value, _ := strings.Cut(setting, "=")
 		if !settingName.MatchString(name) || strings.TrimSpace(value) == "" || strings.ContainsAny(value, "\r\n") {
 			return errors.New("expected NAME=VALUE on one line, such as timeout=20m or 'allow_fields=[top_k, min_p]'")
 		}
-		err := yamlfile.DecodeConfig([]byte(name+": "+value), d, append(options, yamlfile.Amount("allowance"))...)
+		err := yamlfile.DecodeConfig([]byte(name+": "+value), d, yamlfile.Amount("allowance"))
 		if located, ok := errors.AsType[*textfile.Error](err); ok {
 			return errors.New(located.Problem) // a flag has no line number
 		} else if err != nil {

@@ -13,7 +13,6 @@ import (
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/kind"
-	"github.com/creto-systems/creto/meter/price"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -23,20 +22,20 @@ import (
 
 // readDevPrices reads a price book, or converts a LiteLLM price list to one that always applies.
 // Only a list has token limits.
-func readDevPrices(ctx context.Context, env *cmdenv.Env, source, provider string) (_ *price.Book, limits map[string]litellm.Limits, _ error) {
+func readDevPrices(ctx context.Context, env *cmdenv.Env, source, provider string) (_ cmdenv.BookFile, limits map[string]litellm.Limits, _ error) {
 	path := cmdenv.SourceName(source)
 	text, err := cmdenv.ReadSource(ctx, env, source, litellm.MaxSize)
 	if err != nil {
-		return nil, nil, exit.LocalError(fmt.Errorf("read prices: %w", err))
+		return cmdenv.BookFile{}, nil, exit.LocalError(fmt.Errorf("read prices: %w", err))
 	}
 	return parseDevPrices(env, path, text, provider)
 }
 
-func parseDevPrices(env *cmdenv.Env, path string, text []byte, provider string) (_ *price.Book, limits map[string]litellm.Limits, _ error) {
+func parseDevPrices(env *cmdenv.Env, path string, text []byte, provider string) (_ cmdenv.BookFile, limits map[string]litellm.Limits, _ error) {
 	if !litellm.IsList(text) {
-		book, err := cmdenv.ParseBook(path, text, cmdenv.FileWarnings(env, path))
+		book, err := cmdenv.ParseBookFile(path, text)
 		if err != nil {
-			return nil, nil, exit.LocalError(fmt.Errorf("--prices: not a valid price book or LiteLLM price list: %w", err),
+			return cmdenv.BookFile{}, nil, exit.LocalError(fmt.Errorf("--prices: not a valid price book or LiteLLM price list: %w", err),
 				"pass a price book in YAML or JSON (see `creto price --help`), or LiteLLM's model_prices_and_context_window.json")
 		}
 		return book, nil, nil
@@ -46,17 +45,18 @@ func parseDevPrices(env *cmdenv.Env, path string, text []byte, provider string) 
 		limits, err = litellm.ModelLimits(text, provider)
 	}
 	if err != nil {
-		return nil, nil, exit.LocalError(fmt.Errorf("read prices %s: %w", path, err))
+		return cmdenv.BookFile{}, nil, exit.LocalError(fmt.Errorf("read prices %s: %w", path, err))
 	}
 	if len(notes) > 0 {
 		env.Infof("warning: parts of %s are left out; `creto price import %s --from litellm` lists them", path, shellword.Quote(path))
 	}
-	return book, limits, nil
+	return cmdenv.BookFile{Book: book}, limits, nil
 }
 
 // activateDevPrices has the authority publish a book and dev-owner approve it. A book that was
 // converted from a list gets fallback prices.
-func activateDevPrices(ctx context.Context, env *cmdenv.Env, d *server.Dev, r *server.ReadyFile, book *price.Book, fromList bool) error {
+func activateDevPrices(ctx context.Context, env *cmdenv.Env, d *server.Dev, r *server.ReadyFile, file cmdenv.BookFile, fromList bool) error {
+	book := file.Book
 	client, err := dialDev(ctx, r)
 	if err != nil {
 		return err
@@ -84,6 +84,8 @@ func activateDevPrices(ctx context.Context, env *cmdenv.Env, d *server.Dev, r *s
 		if err != nil {
 			return err
 		}
+	} else if err := file.CheckIn(ctx, client, d.Tenant); err != nil {
+		return err
 	}
 	body, err := invoicing.BookBody(book)
 	if err != nil {

@@ -53,7 +53,7 @@ func (o sandboxOptions) check(ctx context.Context, env *cmdenv.Env) (*devSandbox
 		}
 		return nil, nil
 	}
-	config, err := daemon.LoadConfig(o.config, cmdenv.FileWarnings(env, o.config))
+	config, err := daemon.LoadConfig(o.config)
 	if err != nil {
 		return nil, exit.LocalError(err)
 	}

@@ -76,7 +76,7 @@ Scripts can pass the recovery file's passphrase with CRETO_PASSPHRASE_FILE. A la
 		Annotations: map[string]string{cmdenv.LocalOnly: "1"},
 	}
 	c.Flags().BoolVar(&yes, "yes", false, "apply without asking for confirmation")
-	c.Flags().BoolVar(&strict, "strict", false, cmdenv.StrictHelp)
+	c.Flags().BoolVar(&strict, "strict", false, "change nothing if the file gets a warning, such as for a team without supervision")
 	c.Flags().BoolVar(&strictNames, "strict-names", false, "with --yes, leave out a person who signed in under a name that the file was waiting for, until it has their ID")
 	c.Flags().BoolVar(&cfg.Overwrite, "overwrite", false, "apply these files although they lack changes from another workstation, or conflict with one from the console or CLI")
 	c.Flags().BoolVar(&cfg.Unlock, "unlock", false, "continue although a run on another workstation has not ended, as after its crash")
@@ -125,7 +125,7 @@ Scripts can pass the recovery file's passphrase with CRETO_PASSPHRASE_FILE. A la
 			env.Infof("warning: %s", w)
 		}
 		if strict && len(file.Warnings) > 0 {
-			return cmdenv.StrictError(args[0])
+			return exit.LocalError(fmt.Errorf("--strict refuses %s because of the warnings above", args[0]), "fix them, or omit --strict")
 		}
 		cfg.File, cfg.SSH = file, cfg.SSH || cfg.Package != ""
 		cfg.NewPassphrase = func(what string) (string, error) { return newPassphrase(ctx, env, what, newPassphraseFile) }

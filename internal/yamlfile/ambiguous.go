@@ -9,6 +9,7 @@ import (
 	"golang.org/x/text/unicode/norm"
 
 	"github.com/creto-systems/creto/internal/lazy/regexp"
+	"github.com/creto-systems/creto/internal/numeral"
 )
 
 // A flaw is a reason why a string may not be what its author sees or means.
@@ -25,21 +26,15 @@ const (
 	flaws
 )
 
-type severity int
-
-const (
-	accept severity = iota
-	warn
-	refuse
-)
-
-var severities = map[role][flaws]severity{
-	roleName:        {variable: refuse, invisible: refuse, curlyQuoted: refuse, dashInID: refuse, punctuation: warn, decomposed: warn, fullWidth: warn},
-	rolePath:        {variable: refuse, invisible: warn, curlyQuoted: refuse, dashInID: warn},
-	roleEnvironment: {variable: warn, invisible: warn, curlyQuoted: warn, dashInID: warn},
-	roleCommand:     {variable: warn, invisible: warn, curlyQuoted: warn, dashInID: warn},
-	roleData:        {invisible: warn, curlyQuoted: warn, dashInID: warn},
-	roleText:        {curlyQuoted: warn},
+// refused lists the flaws that can change a result, by role.
+var refused = map[role][]flaw{
+	roleName:        {variable, invisible, curlyQuoted, dashInID, punctuation, decomposed, fullWidth},
+	roleNameOrPath:  {variable, invisible, curlyQuoted, dashInID, fullWidth},
+	rolePath:        {variable, invisible, curlyQuoted, dashInID},
+	roleEnvironment: {variable, invisible, curlyQuoted, dashInID},
+	roleCommand:     {variable, invisible, curlyQuoted, dashInID},
+	roleData:        {invisible, curlyQuoted, dashInID},
+	roleText:        {curlyQuoted},
 }
 
 const (
@@ -67,10 +62,6 @@ var (
 	pathLike    = regexp.MustCompile(`(?:files?|dir|directories)(?:\[\d+\])?=|=(?:[/~.]|[A-Za-z]:\\|unix:)|/.*\.(?:pem|key|crt)$`)
 	secretKey   = regexp.MustCompile(`(?i)key|token|secret|pass|credential|external_id|url|proxy|env|command|parameters`)
 	secretValue = regexp.MustCompile(`://|\w{20}`)
-
-	// thousands matches 20.000 and 1,500, also with a currency or a unit.
-	thousands     = regexp.MustCompile(`^(?:[A-Za-z]{3} ?)?[-+]?([1-9]\d{0,2})([.,])(\d{3})(?: ?[A-Za-zµ/]|$)`)
-	threeDecimals = regexp.MustCompile(`(?i)BHD|IQD|JOD|KWD|LYD|OMR|TND`)
 )
 
 // findFlaws returns the first text that shows each flaw, or "".
@@ -101,14 +92,15 @@ func findFlaws(text string, unquoted bool) (found [flaws]string) {
 	return found
 }
 
-// worstFlaw returns the most severe flaw of a string in a role.
-func worstFlaw(text string, unquoted bool, r role) (s severity, f flaw, found string) {
-	for i, match := range findFlaws(text, unquoted) {
-		if level := severities[r][i]; match != "" && level > s {
-			s, f, found = level, flaw(i), match
+// refusedFlaw returns the first flaw of a string that its role refuses. found is "" if there is none.
+func refusedFlaw(text string, unquoted bool, r role) (f flaw, found string) {
+	all := findFlaws(text, unquoted)
+	for _, f := range refused[r] {
+		if all[f] != "" {
+			return f, all[f]
 		}
 	}
-	return s, f, found
+	return 0, ""
 }
 
 // explain names a flaw and its fix. It quotes only the text that shows the flaw.
@@ -134,8 +126,8 @@ func (f flaw) explain(found string) string {
 
 // LintString describes the likely mistake in a string literal of another language, or returns "".
 func LintString(literal string) string {
-	s, f, found := worstFlaw(literal, true, roleName)
-	if s == accept || f == variable && (found != literal || found[1] != '{') { // such as a pattern for shell commands
+	f, found := refusedFlaw(literal, true, roleName)
+	if found == "" || f == variable && (found != literal || found[1] != '{') { // such as a pattern for shell commands
 		return ""
 	}
 	return f.explain(found)
@@ -149,23 +141,19 @@ func (c *checker) checkString(n *yaml.Node, path string, r role) error {
 			return err
 		}
 		r = roleName
-	} else if r == roleNameOrPath {
-		if r = roleName; pathLike.MatchString(path + "=" + n.Value) {
-			r = rolePath
-		}
+	} else if r == roleNameOrPath && pathLike.MatchString(path+"="+n.Value) {
+		r = rolePath
 	}
-	s, f, found := worstFlaw(n.Value, n.Style == 0, r)
-	if s != accept && n.Style&yaml.DoubleQuotedStyle != 0 {
-		if sourceSeverity, sourceFlaw, text := worstFlaw(c.doc.source(n), false, r); sourceSeverity <= s {
-			s, f, found = sourceSeverity, sourceFlaw, text
-		}
+	f, found := refusedFlaw(n.Value, n.Style == 0, r)
+	if found != "" && n.Style&yaml.DoubleQuotedStyle != 0 {
+		f, found = refusedFlaw(c.doc.source(n), false, r)
 	}
-	if s == accept {
+	if found == "" || c.lenient {
 		return nil
 	}
 	problem := f.explain(found)
 	if f == variable && strings.HasSuffix(path, "_env") {
-		return c.report(s, mismatchOfSecret(n, path, found+" is not expanded; write only the variable's name"))
+		return mismatchOfSecret(n, path, found+" is not expanded; write only the variable's name")
 	}
 	if f == variable && r == roleEnvironment {
 		problem += ", or use pass_env or env_files"
@@ -175,33 +163,24 @@ func (c *checker) checkString(n *yaml.Node, path string, r role) error {
 	} else {
 		problem += fmt.Sprintf(". To keep the character, put the value in double quotes and write %s for it", escapeRune(found))
 	}
-	return c.report(s, mismatchOfSecret(n, path, problem))
+	return mismatchOfSecret(n, path, problem)
 }
 
 // checkNumber reports a decimal whose point can also be read as a thousands separator.
 func (c *checker) checkNumber(n *yaml.Node, path string, r role) error {
-	m := thousands.FindStringSubmatch(n.Value)
-	if m == nil || threeDecimals.MatchString(n.Value) {
+	a := numeral.Find(n.Value)
+	counted := r == roleCount || r == roleData
+	switch {
+	case a == nil, c.lenient:
 		return nil
-	}
-	whole, mark, decimals := m[1], m[2], strings.TrimRight(m[3], "0")
-	s := warn
-	switch counted := r == roleCount || r == roleData; {
-	case mark == "," && r != roleData: // the value's own parser refuses it
+	case a.Comma && r != roleData: // the value's own parser refuses it
 		return nil
-	case counted && decimals == "":
-		s = refuse
-	case !counted && decimals != "", len(decimals) == 3 && n.Style != 0: // Creto writes "1.125"
+	case !a.Whole() && (c.decimals || !counted), c.decimals && !counted:
 		return nil
+	case r == roleData:
+		return mismatch(n, path, a.Error()+", or put text in quotes")
 	}
-	problem := fmt.Sprintf("ambiguous number; write %s or %s", strings.TrimSuffix(whole+"."+decimals, "."), whole+m[3])
-	if len(decimals) == 3 {
-		problem = fmt.Sprintf("ambiguous number; write %s.%s0 or %s", whole, decimals, whole+m[3])
-	}
-	if r == roleData {
-		problem += ", or put text in quotes"
-	}
-	return c.report(s, mismatch(n, path, problem))
+	return mismatch(n, path, a.Error())
 }
 
 // checkUntyped checks a value for which the Go type says nothing.
@@ -231,18 +210,10 @@ func (c *checker) checkUntyped(n *yaml.Node, path string, r role) error {
 
 // checkKey checks a key that the file's author chooses.
 func (c *checker) checkKey(key *yaml.Node, path string, r role) error {
-	if r != roleData {
-		r = roleName
+	if r != roleData && r != roleName {
+		r = roleNameOrPath
 	}
 	return c.checkString(key, "a key in "+cmp.Or(path, "the document"), r)
-}
-
-func (c *checker) report(s severity, err error) error {
-	if s == refuse && !c.lenient {
-		return err
-	}
-	c.warn(err.Error())
-	return nil
 }
 
 // mismatchOfSecret is mismatch for a string. It omits a value that may be a secret.

@@ -23,11 +23,11 @@ type roleSample struct {
 	Wait        time.Duration     `json:"-" yaml:"wait"`
 }
 
-// load decodes text as a configuration file or as a document. It returns "error: ", "warning: " or
-// nothing, with the message.
+// load decodes text as a configuration file or as a document. It returns "error: " with the message, or
+// nothing.
 func load(text string, config bool, options ...Option) (s roleSample, message string) {
 	options = append(options, Name("group"), Text("description"), Count("budget", "units"), Command("command"),
-		Environment("env"), Data("parameters"), Warn(func(w string) { message += "warning: " + w }))
+		Environment("env"), Data("parameters"))
 	d, err := Parse([]byte(text))
 	if config {
 		err = DecodeConfig([]byte(text), &s, options...)
@@ -66,30 +66,33 @@ func TestValuesWithTwoReadings(t *testing.T) {
 		"parameters:\n  a: 1,000":                 `error: line 2: parameters.a is "1,000": ambiguous number; write 1 or 1000, or put text in quotes`,
 		"parameters: {a: {b: 1,000}}":             `error: line 1: parameters.a.b is "1,000"`,
 
-		"units: 1.500":                     `warning: line 1: units is "1.500": ambiguous number; write 1.5 or 1500`,
-		"units: 1.024":                     `warning: line 1: units is "1.024": ambiguous number; write 1.0240 or 1024`,
-		"price: 2.000":                     `warning: line 1: price is "2.000"`,
-		"group: Sales – EMEA":              "warning: line 1: group",
-		"model: ｇｐｔ":                       "warning: line 1: model",
-		"group: Nord–Süd":                  "warning: line 1: group",
-		"group: Ada’s team":                "warning: line 1: group",
-		"group: Cafe\u0301":                "warning: line 1: group is \"Cafe\u0301\": U+0301 is an accent",
-		"dir: My\u00a0Files":               "warning: line 1: dir",
-		"description: “Images”":            "warning: line 1: description",
-		"command: [server, '${TOKEN}']":    "warning: line 1: command[1]: ${TOKEN} is not expanded",
-		"command: [server, –verbose]":      "warning: line 1: command[1]: U+2013",
-		"env: {FORMAT: '${time} ${text}'}": "warning: line 1: env.FORMAT",
-		"env: {T: \"${API_TOKEN}\"}":       "warning: line 1: env.T: ${API_TOKEN} is not expanded; write the value itself, or use pass_env",
-		"env: {T: \"${env:T}\"}":           "warning: line 1: env.T: ${env...}",
-		"env: {PATH: $HOME/bin}":           "warning: line 1: env.PATH: $HOME is not expanded",
-		"env: {PROMPT: “Hello”}":           "warning: line 1: env.PROMPT: the typographic quotes",
-		"parameters: {currency: “EUR”}":    "warning: line 1: parameters.currency",
+		"units: 1.500":                     `error: line 1: units is "1.500": ambiguous number; write 1.5 or 1500`,
+		"units: 1.024":                     `error: line 1: units is "1.024": ambiguous number; write 1.0240 or 1024`,
+		"price: 2.000":                     `error: line 1: price is "2.000"`,
+		"group: Sales – EMEA":              "error: line 1: group",
+		"model: ｇｐｔ":                       "error: line 1: model",
+		"group: Nord–Süd":                  "error: line 1: group",
+		"group: Ada’s team":                "error: line 1: group",
+		"group: Cafe\u0301":                "error: line 1: group is \"Cafe\u0301\": U+0301 is an accent",
+		"dir: My\u00a0Files":               "error: line 1: dir",
+		"description: “Images”":            "error: line 1: description",
+		"command: [server, '${TOKEN}']":    "error: line 1: command[1]: ${TOKEN} is not expanded",
+		"command: [server, –verbose]":      "error: line 1: command[1]: U+2013",
+		"env: {FORMAT: '${time} ${text}'}": "error: line 1: env.FORMAT",
+		"env: {T: \"${API_TOKEN}\"}":       "error: line 1: env.T: ${API_TOKEN} is not expanded; write the value itself, or use pass_env",
+		"env: {T: \"${env:T}\"}":           "error: line 1: env.T: ${env...}",
+		"env: {PATH: $HOME/bin}":           "error: line 1: env.PATH: $HOME is not expanded",
+		"env: {PROMPT: “Hello”}":           "error: line 1: env.PROMPT: the typographic quotes",
+		"parameters: {currency: “EUR”}":    "error: line 1: parameters.currency",
 
-		"price: 0.125":                                           "",
-		"price: 1.250":                                           "",
-		"units: 1.0240":                                          "",
-		"budget: 5.000KWD/day":                                   "",
-		"dir: /Users/ada/Ada’s files – 2026":                     "",
+		`budget: "1.125USD/day"`: `error: line 1: budget is "1.125USD/day": ambiguous number; write 1.1250 or 1125`,
+
+		"model: Ada’s":                       "",
+		"price: 0.125":                       "",
+		"price: 1.250":                       "",
+		"units: 1.0240":                      "",
+		"budget: 5.000KWD/day":               "",
+		"dir: /Users/ada/Ada’s files – 2026": "",
 		"description: 5\u00a0GB – “hot”, ${PRICE}":               "",
 		"command: [sh, -c, 'exec s ${TOKEN}']":                   "",
 		"parameters: {a: 'echo ${HOME}', b: '1,000', c: 1.000s}": "",
@@ -106,11 +109,11 @@ func TestValuesWithTwoReadings(t *testing.T) {
 			}
 		}
 	}
-	if _, got := load("wait: 30.000ms", true); !strings.HasPrefix(got, `warning: line 1: wait is "30.000ms"`) {
-		t.Errorf("got %q, want a warning about the duration", got)
+	if _, got := load("wait: 30.000ms", true); !strings.HasPrefix(got, `error: line 1: wait is "30.000ms"`) {
+		t.Errorf("got %q, want an error about the duration", got)
 	}
-	if s, got := load("group: a\u00a0b", false, Lenient()); s.Group != "a\u00a0b" || !strings.HasPrefix(got, "warning: ") {
-		t.Errorf("lenient: got %q, %q; want the unchanged value and a warning", s.Group, got)
+	if s, got := load("group: a\u00a0b", false, Lenient()); s.Group != "a\u00a0b" || got != "" {
+		t.Errorf("lenient: got %q, %q; want the unchanged value", s.Group, got)
 	}
 	if _, got := load("description: &a a\u00a0b\ngroup: *a", true); !strings.HasPrefix(got, "error: line 1: group") {
 		t.Errorf("got %q, want an error about the alias's value", got)
@@ -161,7 +164,7 @@ func TestMessagesOmitSecrets(t *testing.T) {
 }
 
 func FuzzGeneratedFilesLoadAgain(f *testing.F) {
-	for _, seed := range []string{"plain", "a\u00a0b", "${A} \\u0024", "“a”", "a–b", "a\n\u200bb\n", "👩\u00a0\U000e0067", "a\u2028b", "$A_B", "a–\x7f"} {
+	for _, seed := range []string{"plain", "a\u00a0b", "${A} \\u0024", "“a”", "a–b", "a\n\u200bb\n", "👩\u00a0\U000e0067", "a\u2028b", "$A_B", "a–\x7f", "A – B", "Cafe\u0301", "ｇｐｔ"} {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, name string) {
@@ -180,4 +183,12 @@ func FuzzGeneratedFilesLoadAgain(f *testing.F) {
 			}
 		}
 	})
+}
+
+func TestDecimalsHaveOneReading(t *testing.T) {
+	for text, want := range map[string]string{"price: 1.875": "", "price: 2.000": "", "units: 1.875": "", "units: 1.000": "write 1 or 1000"} {
+		if _, got := load(text, false, Decimals()); !strings.HasSuffix(got, want) || want == "" && got != "" {
+			t.Errorf("%q: got %q, want %q", text, got, want)
+		}
+	}
 }

@@ -37,12 +37,10 @@ type checker struct {
 	fields   map[reflect.Type][]field
 	followed map[aliasUse]bool
 
-	doc     *Document
-	roles   map[string]role // by key
-	warn    func(string)
-	lenient bool
-
-	takeUnits func(path, text string) bool // can be nil
+	doc      *Document
+	roles    map[string]role // by key
+	lenient  bool
+	decimals bool
 }
 
 // An aliasUse is an anchored value and a type that an alias decodes it into.
@@ -61,7 +59,7 @@ func newChecker(d *Document, tag string, options []Option) *checker {
 	d.nodes = map[string]*yaml.Node{}
 	c := &checker{
 		tag: tag, nodes: d.nodes, fields: map[reflect.Type][]field{}, followed: map[aliasUse]bool{},
-		doc: d, roles: map[string]role{}, warn: func(string) {},
+		doc: d, roles: map[string]role{},
 	}
 	for _, option := range options {
 		option(c)
@@ -241,7 +239,7 @@ func (c *checker) checkValue(n *yaml.Node, t reflect.Type, path string, r role) 
 	err := c.decode(n, v.Interface())
 	whole := v.Elem().CanInt() || v.Elem().CanUint()
 	plain := whole && !decodesItself(t) && t != reflect.TypeFor[time.Duration]()
-	s, f, found := worstFlaw(n.Value, n.Style == 0, roleName)
+	f, found := refusedFlaw(n.Value, n.Style == 0, roleName)
 	switch {
 	case err == nil && !plain:
 		return c.checkNumber(n, path, r)
@@ -253,10 +251,7 @@ func (c *checker) checkValue(n *yaml.Node, t reflect.Type, path string, r role) 
 		return mismatch(n, path, "write a whole number without thousands separators, like 1000 or 1_000")
 	case groupedNumber.MatchString(n.Value):
 		return mismatch(n, path, numberAdvice)
-	case plain && c.takeUnits != nil && c.takeUnits(path, n.Value):
-		n.Tag, n.Value = "!!int", "0"
-		return nil
-	case s != accept:
+	case found != "":
 		return mismatchOfSecret(n, path, f.explain(found))
 	case t == reflect.TypeFor[time.Duration]():
 		return mismatch(n, path, "expected a duration with a unit, like 90s, 15m or 24h")

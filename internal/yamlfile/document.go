@@ -153,20 +153,6 @@ func (d *Document) IsNull(path string) bool {
 	return n != nil && n.ShortTag() == "!!null"
 }
 
-// CheckLimit returns an error if the key of a limit has no value, or a number that Count refuses.
-func (d *Document) CheckLimit(path string, warn func(string)) error {
-	n := d.nodes[path]
-	switch {
-	case n == nil:
-		return nil
-	case d.IsEmpty(path):
-		return d.ErrorAt(path, "without a value it sets no limit; write an amount such as 20USD, or remove the key")
-	case n.Alias != nil:
-		n = n.Alias
-	}
-	return (&checker{warn: warn}).checkNumber(n, path, roleCount)
-}
-
 // ErrorAtSecret is ErrorAt that omits a value that may contain a secret.
 func (d *Document) ErrorAtSecret(path, problem string) error {
 	if n := d.nodes[path]; n != nil {

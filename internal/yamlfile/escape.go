@@ -11,7 +11,7 @@ import (
 )
 
 var (
-	escapable    = regexp.MustCompile(`[$\p{Cf}\x{3000}` + blanks + quotes + dashes + `]`)
+	escapable    = regexp.MustCompile(`[$\p{Cf}\p{Mn}\x{3000}ａ-ｚ` + blanks + quotes + dashes + `]`)
 	doubleQuoted = regexp.MustCompile(`(?s)"(?:[^"\\]|\\.)*"`)
 )
 
@@ -26,7 +26,7 @@ func Escape(text []byte) ([]byte, error) {
 	marker, changed := rand.Text(), false
 	var walk func(*yaml.Node)
 	walk = func(n *yaml.Node) {
-		if s, _, _ := worstFlaw(n.Value, n.Style == 0, roleName); s == refuse {
+		if _, found := refusedFlaw(n.Value, n.Style == 0, roleName); found != "" {
 			n.Value = escapable.ReplaceAllStringFunc(n.Value, func(char string) string { return marker + escapeRune(char)[1:] })
 			n.Style, changed = yaml.DoubleQuotedStyle, true
 		}

@@ -1,7 +1,7 @@
 package yamlfile
 
 // An Option says how to treat the values of a file that have two readings. Without options, every
-// string is a name, and warnings are dropped. The options that take keys also apply to everything
+// string is a name or a path. The options that take keys also apply to everything
 // below those keys.
 type Option func(*checker)
 
@@ -28,7 +28,7 @@ func withRole(r role, keys []string) Option {
 	}
 }
 
-// Name marks names that can look like paths, such as the group /staff/contractors.
+// Name marks names that must equal another system's, such as the group /staff/contractors.
 func Name(keys ...string) Option { return withRole(roleName, keys) }
 
 // Text marks descriptions and other text that only people read.
@@ -49,14 +49,10 @@ func Amount(keys ...string) Option { return withRole(roleAmount, keys) }
 // Count marks decimals, or strings that hold one, that are usually whole and often in the thousands.
 func Count(keys ...string) Option { return withRole(roleCount, keys) }
 
-// Units offers take each value that is not the whole number that its key needs, such as 90s or 2.5. If
-// take returns true, the value decodes as 0, and the caller converts the text. It does not apply to
-// DecodeConfig.
-func Units(take func(path, text string) bool) Option { return func(c *checker) { c.takeUnits = take } }
+// Decimals reads every point as a decimal point, as a price book does. It still refuses a Count such as
+// 1.000, which nobody writes for 1.
+func Decimals() Option { return func(c *checker) { c.decimals = true } }
 
-// Warn passes each warning, which starts with its line, to report.
-func Warn(report func(warning string)) Option { return func(c *checker) { c.warn = report } }
-
-// Lenient turns the errors about a second reading into warnings. Use it for a file whose contents a
-// cluster has already accepted.
+// Lenient takes a value with two readings as it is written. Use it for a file whose contents a cluster
+// has already accepted.
 func Lenient() Option { return func(c *checker) { c.lenient = true } }

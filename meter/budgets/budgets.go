@@ -6,6 +6,7 @@ import (
 	"strings"
 	"unicode"
 
+	"github.com/creto-systems/creto/internal/numeral"
 	"github.com/creto-systems/creto/meter"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/limits"
@@ -24,6 +25,9 @@ func WithLimit(c *meter.Counter, limit uint64) kind.QuotaBody {
 
 // ParseAmount parses an amount in a known currency, with or without its code.
 func ParseAmount(currency, text string) (uint64, error) {
+	if a := numeral.Find(text + " " + currency); a != nil && !a.Comma {
+		return 0, fmt.Errorf("amount %.40q: %w", text, a)
+	}
 	if !strings.ContainsFunc(text, unicode.IsLetter) {
 		return money.ParseUnits(text)
 	}

@@ -3,19 +3,19 @@
 package limits
 
 import (
-	"cmp"
 	"fmt"
 	"strconv"
 	"strings"
 
 	"github.com/creto-systems/creto/internal/lazy/regexp"
+	"github.com/creto-systems/creto/internal/numeral"
 	"github.com/creto-systems/creto/meter/kind"
 )
 
 var amountSyntax = regexp.MustCompile(`^(\d[\d_]*)?(?:\.(\d[\d_]*))? ?([^\d\s.,_+-].*)?$`)
 
 // An Amount is a quantity as a person wrote it. With a decimal point or a unit, it is in the meter's
-// unit. A plain whole number is the stored integer.
+// unit. A plain whole number is valid only for a meter without a scale.
 type Amount struct {
 	what, text            string
 	whole, fraction, unit string
@@ -41,12 +41,25 @@ func ParseAmount(what, text string) (a Amount, err error) {
 	return a, nil
 }
 
-// Plain reports whether the amount is a whole number without a unit, and so needs no definition.
+// ParseLimit is ParseAmount for a limit, where 1.250 can mean 1250. A measured amount is a program's
+// output, and can have three decimals.
+func ParseLimit(what, text string) (Amount, error) {
+	if err := numeral.Check(text); err != nil {
+		return Amount{}, fmt.Errorf("%s %w", what, err)
+	}
+	return ParseAmount(what, text)
+}
+
+// Plain reports whether the amount is a whole number without a unit.
 func (a Amount) Plain() bool { return a.fraction == "" && a.unit == "" }
 
 // Stored returns the integer that the ledger stores for the amount.
 func (a Amount) Stored(m Meter) (uint64, error) {
 	switch {
+	case a.needsUnit(m):
+		whole := m.withUnit(strconv.FormatUint(a.number, 10))
+		return 0, fmt.Errorf("%s %q needs a unit, because meter %s has scale %d: write %s, or %s if the number counts its smallest parts",
+			a.what, a.text, m.Name, m.Definition.GetScale(), whole, m.Spell(a.number))
 	case a.Plain():
 		return a.number, nil
 	case m.Definition == nil:
@@ -54,6 +67,20 @@ func (a Amount) Stored(m Meter) (uint64, error) {
 			"check the name with `creto meter list`, or define the meter with `creto meter define`", a.what, a.text, m.Name)
 	}
 	return a.Scaled(m)
+}
+
+// needsUnit reports whether the amount can count either units or the stored fractions of them.
+func (a Amount) needsUnit(m Meter) bool {
+	return a.Plain() && m.Definition.GetScale() > 0 && a.number != 0 && a.number != kind.MaxAmount
+}
+
+// Unchecked is Stored for a caller who cannot read the meter, and cause says why. It accepts a plain
+// number, unless a standard meter of that name has a scale.
+func (a Amount) Unchecked(meter string, cause error) (uint64, error) {
+	if standard, _ := StandardMeters(meter); !a.Plain() || a.needsUnit(standard) {
+		return 0, fmt.Errorf("%s %q needs the meter's unit and scale: %w", a.what, a.text, cause)
+	}
+	return a.number, nil
 }
 
 // Scaled is Stored for a form that shows the meter's unit, where a plain number is in that unit too.
@@ -79,16 +106,8 @@ func sameUnit(written, unit string) bool {
 	return written == unit || len(unit) > 2 && (strings.EqualFold(written, unit) || strings.EqualFold(written, unit+"s"))
 }
 
-// Doubt says what a plain number comes to on a meter with a scale. It is "" for other amounts.
-func (a Amount) Doubt(m Meter) string {
-	if !a.Plain() {
-		return ""
-	}
-	return m.Doubt(a.what, a.number)
-}
-
-// Describe says what an amount came to, with its Doubt. Call it once Stored has succeeded.
+// Describe says what an amount came to. Call it once Stored has succeeded.
 func (a Amount) Describe(m Meter) string {
 	n, _ := a.Stored(m)
-	return cmp.Or(a.Doubt(m), a.what+": "+m.InUnit(n))
+	return a.what + ": " + m.InUnit(n)
 }

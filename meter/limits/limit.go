@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/creto-systems/creto/internal/numeral"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/money"
 )
@@ -24,10 +25,18 @@ func Parse(meter, text string) (l Limit, err error) {
 	case i < 0:
 		return l, fmt.Errorf("limit %.60q has no period; add /day, /month or /total", text)
 	}
-	if l.Amount, err = ParseAmount("limit", strings.TrimSpace(text[:i])); err != nil {
+	if l.Amount, err = ParseLimit("limit", strings.TrimSpace(text[:i])); err != nil {
 		return l, err
 	}
 	l.Quota.Limit = l.number
 	l.Quota.Period, l.Quota.Last, err = money.ParsePeriod(strings.TrimSpace(text[i+1:]))
 	return l, err
+}
+
+// ParseBudget is money.ParseBudget for what a person has typed, where 1.250USD can mean 1250.
+func ParseBudget(text string) (kind.QuotaBody, error) {
+	if err := numeral.Check(text); err != nil {
+		return kind.QuotaBody{}, fmt.Errorf("invalid budget %w", err)
+	}
+	return money.ParseBudget(text)
 }

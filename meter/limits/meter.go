@@ -6,11 +6,14 @@ import (
 	"fmt"
 	"math/big"
 	"strconv"
+	"strings"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/creto-systems/creto/internal/lazy/regexp"
+	"github.com/creto-systems/creto/internal/numeral"
 	"github.com/creto-systems/creto/meter/aggregate"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/money"
@@ -38,32 +41,81 @@ func ReadMeter(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID
 	return Meter{name, r.GetMeter()}, nil
 }
 
-// Resolve returns the stored integer of a limit, and passes the warnings about it to warn. A plain
-// number needs no permission to read meters, but then gets no warnings.
+// A Catalog returns a meter by its name. A missing definition is no error.
+type Catalog func(name string) (Meter, error)
+
+// TenantMeters returns the Catalog of a tenant.
+func TenantMeters(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID) Catalog {
+	return func(name string) (Meter, error) { return ReadMeter(ctx, conn, tenant, name) }
+}
+
+// StandardMeters is the Catalog of a tenant that has defined no meters. It never fails.
+func StandardMeters(name string) (Meter, error) {
+	if code, ok := money.Currency(name); ok {
+		return Meter{name, &cretov1.Meter{Unit: code, Scale: kind.MoneyScale}}, nil
+	}
+	for _, b := range kind.Standard() {
+		if b.Name == name {
+			return Meter{name, &cretov1.Meter{Unit: b.Unit, Scale: uint32(b.Scale)}}, nil
+		}
+	}
+	return Meter{Name: name}, nil
+}
+
+// Denied reports whether a read failed because of the caller's credentials.
+func Denied(err error) bool {
+	return status.Code(err) == codes.PermissionDenied || status.Code(err) == codes.Unauthenticated
+}
+
+// Resolve returns the integer that the ledger stores for an amount. It passes the meter's Warnings to
+// warn, which can be nil.
 func Resolve(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID, meter string, a Amount, warn func(string)) (uint64, error) {
 	m, err := ReadMeter(ctx, conn, tenant, meter)
-	if err != nil && a.Plain() {
-		return a.number, nil
+	if Denied(err) {
+		return a.Unchecked(meter, err)
 	} else if err != nil {
 		return 0, err
 	}
 	n, err := a.Stored(m)
-	if err != nil {
-		return 0, err
-	}
-	for _, warning := range append(m.Warnings(), a.Doubt(m)) {
-		if warning != "" {
+	if err == nil && warn != nil {
+		for _, warning := range m.Warnings() {
 			warn(warning)
 		}
 	}
-	return n, nil
+	return n, err
+}
+
+func (m Meter) decimal(stored uint64) string {
+	text, _ := aggregate.Value{Num: new(big.Int).SetUint64(stored), Den: big.NewInt(1)}.Decimal(uint8(m.Definition.GetScale()))
+	return text
 }
 
 // InUnit formats a stored integer in the meter's unit.
 func (m Meter) InUnit(stored uint64) string {
-	text, _ := aggregate.Value{Num: new(big.Int).SetUint64(stored), Den: big.NewInt(1)}.Decimal(uint8(m.Definition.GetScale()))
-	return text + " " + cmp.Or(m.Definition.GetUnit(), m.Name)
+	return m.decimal(stored) + " " + cmp.Or(m.Definition.GetUnit(), m.Name)
 }
+
+// Spell returns the text that ParseLimit and Stored read as a stored integer, such as 3.6s.
+func (m Meter) Spell(stored uint64) string {
+	if m.Definition.GetScale() == 0 {
+		return strconv.FormatUint(stored, 10)
+	}
+	return numeral.Clarify(m.withUnit(m.decimal(stored)))
+}
+
+// withUnit marks a number as being in the meter's unit. A unit such as 1k cannot follow a number, so a
+// decimal point takes its place.
+func (m Meter) withUnit(number string) string {
+	if unit := m.Definition.GetUnit(); plainUnit.MatchString(unit) {
+		return number + unit
+	}
+	if !strings.Contains(number, ".") {
+		return number + ".0"
+	}
+	return number
+}
+
+var plainUnit = regexp.MustCompile(`^[A-Za-z][\w./-]*$`)
 
 // Format formats a stored integer as money, in the unit of a meter with a scale, or else as it is.
 func (m Meter) Format(stored uint64) string {

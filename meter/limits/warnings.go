@@ -1,7 +1,6 @@
 package limits
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -26,17 +25,6 @@ func (m Meter) Warnings() (warnings []string) {
 		warnings = append(warnings, fmt.Sprintf("meter %s is computed from %s: its quota limits only usage recorded as %[1]s", m.Name, p))
 	}
 	return warnings
-}
-
-// Doubt says what a plain number comes to, and how to write it if whole units were meant. It is "" if
-// both readings are the same.
-func (m Meter) Doubt(what string, n uint64) string {
-	scale, unit := m.Definition.GetScale(), m.Definition.GetUnit()
-	if scale == 0 || n == 0 || n == kind.MaxAmount {
-		return ""
-	}
-	return fmt.Sprintf("%s: %s (a whole number is the stored integer, and %s has scale %d; for %d %s, write %d.0)",
-		what, m.InUnit(n), m.Name, scale, n, cmp.Or(unit, "units"), n)
 }
 
 // Restart warns that a quota starts at 0 although the account has been counting the meter for another

@@ -82,13 +82,13 @@ type ServerConfig struct {
 
 // LoadConfig reads and checks a configuration file. Relative paths start at the file's directory.
 // listen replaces the file's address unless it is empty.
-func LoadConfig(path, listen string, options ...yamlfile.Option) (*Config, error) {
-	return load(path, func(text []byte, dir string) (*Config, error) { return parseConfig(text, dir, listen, options...) })
+func LoadConfig(path, listen string) (*Config, error) {
+	return load(path, func(text []byte, dir string) (*Config, error) { return parseConfig(text, dir, listen) })
 }
 
 // LoadNodeConfig is LoadConfig for the gateway that runs in a node.
-func LoadNodeConfig(path string, options ...yamlfile.Option) (*Config, error) {
-	return load(path, func(text []byte, dir string) (*Config, error) { return nodeDefaults().parse(text, dir, "", options) })
+func LoadNodeConfig(path string) (*Config, error) {
+	return load(path, func(text []byte, dir string) (*Config, error) { return nodeDefaults().parse(text, dir, "") })
 }
 
 // nodeDefaults allows more sessions than a separate gateway does, because none of them is a process.
@@ -118,15 +118,15 @@ func load(path string, parse func(text []byte, dir string) (*Config, error)) (*C
 	return c, nil
 }
 
-func parseConfig(text []byte, dir, listen string, options ...yamlfile.Option) (*Config, error) {
+func parseConfig(text []byte, dir, listen string) (*Config, error) {
 	c := defaults()
 	c.Listen, c.StateDir = "127.0.0.1:7420", "mcp-state"
-	return c.parse(text, dir, listen, options)
+	return c.parse(text, dir, listen)
 }
 
 // parse reads a file's text over the defaults in c.
-func (c *Config) parse(text []byte, dir, listen string, options []yamlfile.Option) (*Config, error) {
-	doc, err := yamlfile.ParseConfig(text, c, append(options, yamlfile.Command("command"), yamlfile.Environment("env"))...)
+func (c *Config) parse(text []byte, dir, listen string) (*Config, error) {
+	doc, err := yamlfile.ParseConfig(text, c, yamlfile.Command("command"), yamlfile.Environment("env"))
 	if err != nil {
 		return nil, err
 	}

@@ -9,25 +9,22 @@ import (
 	"testing"
 
 	"github.com/modelcontextprotocol/go-sdk/jsonrpc"
-
-	"github.com/creto-systems/creto/internal/yamlfile"
 )
 
 const validServers = "servers:\n- {name: a, url: 'https://example.com/mcp', key_file: key}\n- {name: b, command: [b], env_files: {KEY: key}}\n"
 
-func TestVariableInEnvStaysLiteral(t *testing.T) {
-	var warning string
-	const text = "servers: [{name: a, command: [a], env: {PROMPT: 'Hello ${USER:-secret}'}}]"
-	c, err := parseConfig([]byte(text), t.TempDir(), "", yamlfile.Warn(func(w string) { warning += w }))
+func TestVariableInEnvNeedsAnEscape(t *testing.T) {
+	_, err := parseConfig([]byte("servers: [{name: a, command: [a], env: {PROMPT: 'Hello ${USER:-secret}'}}]"), t.TempDir(), "")
+	const want = "line 1: servers[0].env.PROMPT: ${USER...} is not expanded; write the value itself, or use pass_env"
+	if got := fmt.Sprint(err); !strings.Contains(got, want) || strings.Contains(got, "secret") {
+		t.Errorf("got %q, want %q", got, want)
+	}
+	c, err := parseConfig([]byte(`servers: [{name: a, command: [a], env: {PROMPT: "Hello \u0024{USER}"}}]`), t.TempDir(), "")
 	if err != nil {
 		t.Fatal(err)
 	}
-	if env, err := c.Servers[0].environment(); err != nil || !slices.Contains(env, "PROMPT=Hello ${USER:-secret}") {
-		t.Errorf("got %q, %v, want the value as it is written", env, err)
-	}
-	const want = "line 1: servers[0].env.PROMPT: ${USER...} is not expanded; write the value itself, or use pass_env"
-	if !strings.HasPrefix(warning, want) || strings.Contains(warning, "secret") {
-		t.Errorf("got the warning %q, want %q", warning, want)
+	if env, err := c.Servers[0].environment(); err != nil || !slices.Contains(env, "PROMPT=Hello ${USER}") {
+		t.Errorf("got %q, %v, want the value unexpanded", env, err)
 	}
 }
 
@@ -66,7 +63,7 @@ func TestNodeConfig(t *testing.T) {
 		"servers: [{name: a, command: [a]}]": "could read the node's keys",
 		"listen: 127.0.0.1:7420":             "does not apply to a gateway in creto server",
 	} {
-		if _, err := nodeDefaults().parse([]byte(text), "/etc", "", nil); !strings.Contains(fmt.Sprint(err), want) {
+		if _, err := nodeDefaults().parse([]byte(text), "/etc", ""); !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("%s: got %v, want %q", text, err, want)
 		}
 	}

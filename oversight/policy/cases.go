@@ -49,7 +49,7 @@ type TestResult struct {
 }
 
 // Test runs the tests in a YAML file. The error is about the file itself.
-func (p *Policy) Test(text []byte, options ...yamlfile.Option) ([]TestResult, error) {
+func (p *Policy) Test(text []byte) ([]TestResult, error) {
 	doc, err := yamlfile.Parse(text)
 	if err != nil {
 		return nil, err
@@ -57,8 +57,7 @@ func (p *Policy) Test(text []byte, options ...yamlfile.Option) ([]TestResult, er
 	var file struct {
 		Tests []testCase `json:"tests"`
 	}
-	options = append(options, yamlfile.Text("name"), yamlfile.Data("parameters", "resource", "purpose"))
-	if text, err = doc.Conform(&file, options...); err != nil {
+	if text, err = doc.Conform(&file, yamlfile.Text("name"), yamlfile.Data("parameters", "resource", "purpose")); err != nil {
 		return nil, err
 	}
 	decoder := json.NewDecoder(bytes.NewReader(text))

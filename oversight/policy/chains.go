@@ -50,7 +50,7 @@ func PlaceholderID(text string) (nhi.ID, error) {
 // ParseChains parses a chain file and resolves the humans in it.
 func ParseChains(text []byte, resolve Resolver) ([]kind.Chain, error) {
 	var file []Chain
-	if err := yamlfile.DecodeConfig(text, &file); err != nil {
+	if err := yamlfile.DecodeConfig(text, &file, yamlfile.Name("groups")); err != nil {
 		return nil, err
 	}
 	chains := make([]kind.Chain, len(file))

@@ -69,7 +69,7 @@ func (s Source) Check(resolve Resolver) (*kind.PublishBody, []Problem) {
 // checkChains returns the first error in a chain file, with the line at which its chain starts.
 func checkChains(text string, resolve Resolver) error {
 	var file []Chain
-	doc, err := yamlfile.ParseConfig([]byte(text), &file)
+	doc, err := yamlfile.ParseConfig([]byte(text), &file, yamlfile.Name("groups"))
 	if err != nil {
 		return err
 	}

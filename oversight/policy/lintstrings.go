@@ -13,7 +13,7 @@ import (
 // cedarString matches a comment, or a string literal with the annotation that it belongs to.
 var cedarString = regexp.MustCompile(`//.*|(@\w+\s*\(\s*)?"((?:[^"\\]|\\.)*)"`)
 
-// lintStrings warns about the values in a policy's files that have two readings. Those in Cedar are
+// lintStrings warns about the strings in Cedar that have two readings. They are
 // never errors, because a rule can look for such text on purpose.
 func (s *Source) lintStrings() (warnings []string) {
 	for _, file := range []struct{ name, text string }{{cmp.Or(s.HardName, HardFile), s.Hard}, {cmp.Or(s.SoftName, SoftFile), s.Soft}} {
@@ -28,11 +28,5 @@ func (s *Source) lintStrings() (warnings []string) {
 			}
 		}
 	}
-	warnAbout := func(file string) yamlfile.Option {
-		return yamlfile.Warn(func(warning string) { warnings = append(warnings, file+": "+warning) })
-	}
-	// Body reports the errors.
-	_ = yamlfile.DecodeConfig([]byte(s.Chains), new([]Chain), warnAbout(cmp.Or(s.ChainsName, ChainsFile)))
-	_ = yamlfile.DecodeConfig([]byte(s.Totals), new([]Total), warnAbout(cmp.Or(s.TotalsName, TotalsFile)))
 	return warnings
 }

@@ -23,9 +23,8 @@ func TestLintStrings(t *testing.T) {
 			t.Errorf("%s: got %q, want %q", condition, got, want)
 		}
 	}
-	s := Source{Chains: "- {name: c, steps: [{groups: [Sales – EMEA]}]}"}
-	if got := s.Lint(); len(got) != 1 || !strings.HasPrefix(got[0], "chains.yaml: line 1: ") {
-		t.Errorf("got %q, want a warning about the group", got)
+	if err := checkChains("- {name: c, steps: [{groups: [Sales – EMEA]}]}", nil); err == nil || !strings.Contains(err.Error(), "U+2013") {
+		t.Errorf("got %v, want an error about the group's dash", err)
 	}
 }
 

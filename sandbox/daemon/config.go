@@ -46,7 +46,7 @@ type Images struct {
 
 // LoadConfig reads and checks a configuration file. Relative paths in it start at its directory.
 // An empty name gives the defaults.
-func LoadConfig(file string, options ...yamlfile.Option) (*Config, error) {
+func LoadConfig(file string) (*Config, error) {
 	var text []byte
 	if file != "" {
 		var err error
@@ -54,12 +54,12 @@ func LoadConfig(file string, options ...yamlfile.Option) (*Config, error) {
 			return nil, err
 		}
 	}
-	return parseConfig(file, text, options...)
+	return parseConfig(file, text)
 }
 
-func parseConfig(file string, text []byte, options ...yamlfile.Option) (_ *Config, err error) {
+func parseConfig(file string, text []byte) (_ *Config, err error) {
 	c := &Config{Capacity: DefaultCapacity, Lease: DefaultLease, file: file}
-	if c.document, err = yamlfile.ParseConfig(text, c, options...); err != nil {
+	if c.document, err = yamlfile.ParseConfig(text, c); err != nil {
 		return nil, fmt.Errorf("%s: %w", file, err)
 	}
 	if len(c.Backends) == 0 {

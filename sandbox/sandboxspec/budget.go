@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 
-	"github.com/creto-systems/creto/internal/yamlfile"
 	"github.com/creto-systems/creto/meter/money"
 	"github.com/creto-systems/creto/sandbox/kind"
 )
@@ -30,15 +29,6 @@ func (t *Template) BudgetBody(name string) (*kind.TemplateBudgetBody, error) {
 	most, mostErr := ParseBudget("max_budget", t.MaxBudget)
 	b := &kind.TemplateBudgetBody{Name: name, Default: initial, Max: most}
 	return b, cmp.Or(initialErr, mostErr, b.Check())
-}
-
-// CheckBudgetKeys refuses a template's budget or max_budget if it has no value or an ambiguous number.
-// path is the template's place in doc.
-func CheckBudgetKeys(doc *yamlfile.Document, path string, warn func(string)) error {
-	if doc.IsEmpty(path + ".budget") { // decoding has checked its number
-		return doc.CheckLimit(path+".budget", warn)
-	}
-	return doc.CheckLimit(path+".max_budget", warn)
 }
 
 // BudgetText describes a template's budget as an addition to a list, such as ", budget 5 USD".

@@ -619,10 +619,7 @@ func (l TenantLimits) Limits() ledger.TenantLimits {
 }
 
 // LoadConfig reads a configuration file strictly: an unknown key is an error. Defaults are not filled in.
-func LoadConfig(path string) (*Config, error) { return LoadConfigAndWarn(path, func(string) {}) }
-
-// LoadConfigAndWarn is LoadConfig that calls warn for each value that may be a typing mistake.
-func LoadConfigAndWarn(path string, warn func(warning string)) (*Config, error) {
+func LoadConfig(path string) (*Config, error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return nil, fmt.Errorf("load configuration: %w", err)
@@ -632,7 +629,7 @@ func LoadConfigAndWarn(path string, warn func(warning string)) (*Config, error) 
 	if err != nil {
 		return nil, fmt.Errorf("load configuration %s: %w", path, err)
 	}
-	c, err := parseConfig(b, yamlfile.Warn(func(warning string) { warn(path + ": " + warning) }))
+	c, err := ParseConfig(b)
 	if err != nil {
 		return nil, fmt.Errorf("load configuration %s: %w", path, err)
 	}
@@ -643,14 +640,12 @@ func LoadConfigAndWarn(path string, warn func(warning string)) (*Config, error) 
 }
 
 // ParseConfig parses the text of a configuration file strictly.
-func ParseConfig(b []byte) (*Config, error) { return parseConfig(b) }
-
-func parseConfig(b []byte, options ...yamlfile.Option) (*Config, error) {
+func ParseConfig(b []byte) (*Config, error) {
 	if len(b) > maxConfigSize {
 		return nil, fmt.Errorf("parse configuration: larger than %d bytes", maxConfigSize)
 	}
 	c := new(Config)
-	if err := yamlfile.DecodeConfig(b, c, options...); err != nil {
+	if err := yamlfile.DecodeConfig(b, c); err != nil {
 		return nil, fmt.Errorf("parse configuration: %w", err)
 	}
 	return c, nil

@@ -1,6 +1,7 @@
 package domains
 
 import (
+	"context"
 	"runtime"
 	"slices"
 
@@ -14,6 +15,7 @@ import (
 	"github.com/creto-systems/creto/billing"
 	"github.com/creto-systems/creto/billing/cost"
 	"github.com/creto-systems/creto/billing/lost"
+	"github.com/creto-systems/creto/billing/priced"
 	"github.com/creto-systems/creto/billing/stripe"
 	"github.com/creto-systems/creto/gateway/calls"
 	"github.com/creto-systems/creto/ledger"
@@ -24,6 +26,7 @@ import (
 	"github.com/creto-systems/creto/meter"
 	"github.com/creto-systems/creto/meter/catalog"
 	"github.com/creto-systems/creto/meter/customer"
+	meterkind "github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/scan"
 	"github.com/creto-systems/creto/meter/subaccount"
 	"github.com/creto-systems/creto/nhi"
@@ -100,7 +103,7 @@ func killSwitched(v ledger.View, members []nhi.ID) bool {
 
 // Kinds returns every kind of event that a server knows beside the ledger's own.
 func (d *Domains) Kinds() []ledger.Kind {
-	metering := slices.Concat(d.endingRequests(d.Meter.Kinds()), stripe.GuardMeters(d.Catalog.Kinds()), d.Customers.Kinds())
+	metering := slices.Concat(d.endingRequests(d.Meter.Kinds()), withScaleCheck(stripe.GuardMeters(d.Catalog.Kinds())), d.Customers.Kinds())
 	invoicing := slices.Concat(d.Billing.Kinds(), d.Stripe.Kinds())
 	approvals := withKillSwitch(notify.MailInvitations(d.Oversight.Kinds()))
 	products := slices.Concat(metering, invoicing, d.Calls.Kinds(), approvals, d.Sandbox.Kinds(), d.Messaging.Kinds())
@@ -128,6 +131,19 @@ func (d *Domains) Kinds() []ledger.Kind {
 // withTwoAdmins makes the rule of two admins apply to events of every kind.
 func withTwoAdmins(kinds []ledger.Kind) []ledger.Kind {
 	kinds[slices.IndexFunc(kinds, func(k ledger.Kind) bool { return k.Name == request.KindSecond })].Gate = twoadmins.Gate
+	return kinds
+}
+
+// withScaleCheck keeps a meter's definition from changing what its prices mean.
+func withScaleCheck(kinds []ledger.Kind) []ledger.Kind {
+	define := &kinds[slices.IndexFunc(kinds, func(k ledger.Kind) bool { return k.Name == meterkind.MeterDefine })]
+	checkLevel := define.Hold
+	define.Hold = func(ctx context.Context, v ledger.View, ev *nhi.Event, pk *nhi.PublicKey) error {
+		if err := checkLevel(ctx, v, ev, pk); err != nil {
+			return err
+		}
+		return priced.CheckScale(v, ev)
+	}
 	return kinds
 }
 

@@ -23,6 +23,7 @@ import (
 	"github.com/creto-systems/creto/internal/redact"
 	"github.com/creto-systems/creto/internal/textfile"
 	"github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/meter/limits"
 	"github.com/creto-systems/creto/meter/money"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/oversight/approvers"
@@ -83,6 +84,9 @@ func (p *preflight) note(key, format string, args ...any) {
 // checkPrices checks the price book, and the providers and budgets against it.
 func (p *preflight) checkPrices(prices []byte) {
 	book, err := p.File.ReadBook(prices, time.Now(), nil)
+	if err == nil && !p.laterRun { // a later run checks only a version that it publishes
+		err = p.File.CheckNewBook(prices, limits.StandardMeters)
+	}
 	if err != nil {
 		p.problems = append(p.problems, err)
 		return

@@ -2,12 +2,8 @@ package spec
 
 import (
 	"errors"
-	"fmt"
-	"maps"
 	"slices"
 	"strings"
-
-	"github.com/creto-systems/creto/sandbox/sandboxspec"
 )
 
 // copiedSections go into the nodes' own files, where "" can be a real value.
@@ -21,18 +17,6 @@ func (f *File) checkEmptyKeys() error {
 		isCopied := slices.ContainsFunc(copiedSections, func(section string) bool { return strings.HasPrefix(key, section) })
 		if !isCopied || f.doc.IsNull(key) {
 			errs = append(errs, f.ErrorAt(key, "give this key a value, or remove it"))
-		}
-	}
-	return errors.Join(errs...)
-}
-
-// checkTemplateBudgets refuses a template's ambiguous max_budget.
-func (f *File) checkTemplateBudgets() error {
-	var errs []error
-	warn := func(w string) { f.Warnings = append(f.Warnings, f.Path+": "+w) }
-	for _, name := range slices.Sorted(maps.Keys(f.Sandboxes.Templates)) {
-		if err := sandboxspec.CheckBudgetKeys(f.doc, "sandboxes.templates."+name, warn); err != nil {
-			errs = append(errs, fmt.Errorf("%s: %w", f.Path, err))
 		}
 	}
 	return errors.Join(errs...)

@@ -30,9 +30,10 @@ func TestKeyWithoutAValueIsRefused(t *testing.T) {
 		fmt.Sprintf(template, "max_budget: 20USD"):     "",
 		fmt.Sprintf(template, "two_approvals:"):        "two_approvals is empty: give this key a value",
 		fmt.Sprintf(template, "single_repository:"):    "single_repository is empty: give this key a value",
-		fmt.Sprintf(template, "budget:"):               "write an amount such as 20USD, or remove the key",
-		fmt.Sprintf(template, "max_budget:"):           "write an amount such as 20USD, or remove the key",
+		fmt.Sprintf(template, "budget:"):               "give this key a value, or remove it",
+		fmt.Sprintf(template, "max_budget:"):           "give this key a value, or remove it",
 		fmt.Sprintf(template, "max_budget: 20.000USD"): "ambiguous number; write 20 or 20000",
+		fmt.Sprintf(template, "budget: 1.250USD"):      "ambiguous number; write 1.25 or 1250",
 	} {
 		_, err := Load(writeTestFile(t.TempDir(), "creto.yaml", start+keys+"\n"))
 		if want == "" && err != nil {

@@ -112,12 +112,12 @@ func Load(path string) (*File, error) {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
 	f := &File{Path: path, text: text, files: map[string]string{}}
-	warn := yamlfile.Warn(func(w string) { f.Warnings = append(f.Warnings, path+": "+w) })
-	if f.doc, err = yamlfile.ParseConfig(text, f, warn, yamlfile.Name("group", "groups", "people", "managers", "owner"), yamlfile.Count("budget", "member_budget", "quotas"), yamlfile.Amount("allowance", "input", "output")); err != nil {
+	if f.doc, err = yamlfile.ParseConfig(text, f, yamlfile.Name("admins", "group", "groups", "people", "managers", "owner"),
+		yamlfile.Count("budget", "max_budget", "member_budget", "quotas"), yamlfile.Amount("allowance", "input", "output")); err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
 	if err := errors.Join(f.validateURL(), f.validateHosts(), f.validateFiles(), f.validatePeople(), f.validateProviders(), f.validateMCP(),
-		f.validateTeams(), f.validateSandboxes(), f.checkTemplateBudgets(), f.validateWorkloads(), f.validateProposers(),
+		f.validateTeams(), f.validateSandboxes(), f.validateWorkloads(), f.validateProposers(),
 		f.validateOtherTenants(), f.validateRoles(), f.validateRetention(), f.validateArchive(), f.validateBackups(), f.validateDrain(), f.validateNode()); err != nil {
 		return nil, err
 	}

@@ -73,11 +73,15 @@ func TestLoadReportsLongInputBriefly(t *testing.T) {
 		}
 	}
 
-	f, err := Load(writeTestFile(t.TempDir(), "creto.yaml", strings.Replace(start, "ada", repeat("Sales – %d"), 1)))
+	unpriced := start + "teams:\n"
+	for i := range 150 {
+		unpriced += fmt.Sprintf("- {name: t%d, group: g%[1]d, budget: 5USD/day}\n", i)
+	}
+	f, err := Load(writeTestFile(t.TempDir(), "creto.yaml", unpriced))
 	if err != nil {
 		t.Fatal(err)
 	}
-	if last := f.Warnings[len(f.Warnings)-1]; !strings.HasSuffix(last, "further warnings: 19900") {
+	if last := f.Warnings[len(f.Warnings)-1]; !strings.HasSuffix(last, "further warnings: 200") {
 		t.Errorf("got %d warnings that end with %q, want a count of the rest", len(f.Warnings), last)
 	}
 }

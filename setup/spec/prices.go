@@ -6,6 +6,7 @@ import (
 	"github.com/creto-systems/creto/billing/invoicing"
 	"github.com/creto-systems/creto/billing/modelprice"
 	"github.com/creto-systems/creto/billing/pricebook/litellm"
+	"github.com/creto-systems/creto/meter/limits"
 	"github.com/creto-systems/creto/meter/price"
 )
 
@@ -49,4 +50,15 @@ func (f *File) ReadBook(text []byte, now time.Time, current *price.Book) (book *
 		book.Approval = price.OnePerson
 	}
 	return book, nil
+}
+
+// CheckNewBook checks prices that are about to be published. A LiteLLM list needs no check.
+func (f *File) CheckNewBook(text []byte, meters limits.Catalog) error {
+	if litellm.IsList(text) {
+		return nil
+	}
+	if err := invoicing.CheckNewBook(text, meters); err != nil {
+		return f.ErrorAt(f.PricesKey(), "%v", err)
+	}
+	return nil
 }

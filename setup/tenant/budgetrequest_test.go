@@ -108,7 +108,7 @@ func TestSelfServiceWithOneAdmin(t *testing.T) {
 		t.Errorf("got %s, want a request that asks the admin", page)
 	}
 
-	ada.confirm("~/models/price", url.Values{"model": {"maple"}, "input": {"2"}, "output": {"8"}})
+	ada.confirm("~/models/price", url.Values{"model": {"maple"}, "input": {"2"}, "output": {"8"}, "cache_read": {"1"}, "cache_write": {"2"}})
 	ada.confirm("~"+ada.see(200, "~/prices", nil, `/prices/\w+/approve`), url.Values{})
 	token := bob.login(200).Token
 	r.callModel(token, "maple", 200)

@@ -156,7 +156,7 @@ func TestTeamsAndModelsInConsole(t *testing.T) {
 		} {
 			ada.see(400, "~/models/price", formOf(query+"&passkey=prepare"), want)
 		}
-		form := ada.prepare("~/models/price", formOf("model=maple&input=2&output=8"))
+		form := ada.prepare("~/models/price", formOf("model=maple&input=2&output=8&cache_read=1&cache_write=2"))
 		form.Set("output", "0")
 		ada.visit(409, "~/models/price", form) // not what the passkey signed
 		form.Set("output", "8")

@@ -27,7 +27,7 @@ func TestConsoleApprovesACorrectionInOneStep(t *testing.T) {
 	ada.approvePrices()
 	first := inForce()
 	r.advance(time.Minute)
-	ada.confirm("~/models/price", formOf("model=oak&input=1&output=1"))
+	ada.confirm("~/models/price", formOf("model=oak&input=1&output=1&cache_read=1&cache_write=1"))
 	bob.approvePrices()
 
 	replacements := orPanic(modelprice.Replacements([]*price.Book{first, inForce()}, first.Effective, first.Effective, func(b *price.Book) (*price.Book, error) {
@@ -38,7 +38,7 @@ func TestConsoleApprovesACorrectionInOneStep(t *testing.T) {
 	}
 	path := "~" + bob.see(200, "~/prices", nil, `(?s)(/prices/\w+/approve).*replaces 2 versions.*fake-small.*name="later".*fake-small`)
 	later := bob.see(200, "~/prices", nil, `name="later" value="(\w+)"`)
-	ada.see(409, "~/models/price", formOf("model=elm&input=1&output=1&passkey=prepare"), "Another proposal")
+	ada.see(409, "~/models/price", formOf("model=elm&input=1&output=1&cache_read=1&cache_write=1&passkey=prepare"), "Another proposal")
 	bob.see(409, path, formOf("passkey=prepare"), "Reload the page") // it did not show the later version
 	bob.confirm(path, url.Values{"later": {later}})
 	bob.see(200, "~/prices", nil, "No prices are waiting")

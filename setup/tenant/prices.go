@@ -12,6 +12,7 @@ import (
 	"github.com/creto-systems/creto/billing/pricebook"
 	"github.com/creto-systems/creto/ledger/adminkinds"
 	"github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/meter/limits"
 	"github.com/creto-systems/creto/meter/price"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -101,6 +102,11 @@ func (t *pricePlanner) planPrices(ctx context.Context) ([]*planItem, error) {
 		}
 		if offer != "" && len(changes) == 0 {
 			undisputed = nil
+		}
+	}
+	if !unedited {
+		if err := t.File.CheckNewBook(t.Prices, limits.TenantMeters(ctx, t.conn, t.id)); err != nil {
+			return nil, err
 		}
 	}
 	if proposed != nil && undisputed == book && len(modelprice.Diff(proposed, book)) == 0 {

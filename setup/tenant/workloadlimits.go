@@ -35,11 +35,10 @@ func (t *workloadPlanner) planWorkloadAccount(ctx context.Context, key string, t
 		if n, err = a.Stored(meters[meter]); err != nil {
 			return 0, t.File.ErrorAt(key+"."+field, "%v", err)
 		}
-		// An edit can fix these, so every run repeats them.
+		// An edit can fix this, so every run repeats it.
 		if meters[meter].Definition == nil {
 			t.warnAt(key+"."+field, meters[meter].Warnings()...)
 		}
-		t.warnAt(key+"."+field, a.Doubt(meters[meter]))
 		return n, nil
 	})
 	if err != nil {

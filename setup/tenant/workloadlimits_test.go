@@ -28,18 +28,19 @@ func newWorkloadRig(t *testing.T, keys string) *tenantRig {
 
 func TestPlanShowsLimitsAsRead(t *testing.T) {
 	lane.Integration(t)
-	r := newWorkloadRig(t, "customers: {quotas: {refund: 3/day, gpu_seconds: 3600/day}}")
+	r := newWorkloadRig(t, "customers: {quotas: {refund: 3/day, gpu_seconds: 3.6s/day}}")
 	if plan, want := strings.Join(r.planned, "\n"), "gpu_seconds/day: 3.6 s for each customer"; !strings.Contains(plan, want) {
 		t.Errorf("got %q, want %q", plan, want)
 	}
 	r.apply()
 	r.wantPrinted(`customers.quotas.refund is "3/day": no meter refund is defined`)
-	r.wantPrinted("for 3600 s, write 3600.0")
 	// Release 0.7 compares this text.
 	if state, want := string(orPanic(os.ReadFile(StatePath(r.cfg.File.Path)))), `"file": "3600 for each customer"`; !strings.Contains(state, want) {
 		t.Errorf("got %s, want %s", state, want)
 	}
 
+	r.edit("3.6s/day", "3600/day")
+	r.wantRefusal("write 3600s, or 3.6s if")
 	r.edit("3600/day", "3600s/day")
 	r.apply("set the limit of the workload bot for gpu_seconds/day: 3600 s for each customer")
 	r.edit("3600s/day", "3600.0/day")

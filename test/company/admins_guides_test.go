@@ -126,6 +126,8 @@ func adminGuides(t *testing.T, c *company, deputy *person, payments *stripe.Serv
 	run("budget get --agent bot", "11")
 	change("budget remove bot", "Remove the limit", "|Limit|9.00 USD|not set|")
 	change("meter define images --unit image --scale 2 --group-by model", "|Group by|model, provider|model|")
+	g.exit(1, "quota set bot images 12", "write 12image, or 0.12image")
+	g.exit(1, "budget set bot 1.250USD/month", "write 1.25 or 1250")
 	change("quota set bot images 12.5", "|Limit|12.5 image|")
 	change("kill-switch set --all --reason drill", "Stop all agents")
 	change("kill-switch clear --all --reason drill", "Clear the kill switch of all agents")
@@ -133,10 +135,13 @@ func adminGuides(t *testing.T, c *company, deputy *person, payments *stripe.Serv
 	// Prices need a second person.
 	admin.write(t, "models.json", readFile(t, c.operator.path("prices.json")))
 	run("price import models.json --from litellm", "charges")
-	proposed := change("price add-model birch --input 3 --output 15 -q", "Propose the price book", "|birch|")
+	g.exit(1, "price add-model birch --input 3 --output 15", "pass --cache-read and --cache-write")
+	proposed := change("price add-model birch --input 3 --output 15 --cache-read 0.30 --cache-write 3.75 -q", "Propose the price book", "|birch|")
 	wantText(t, deputy.change(t, "price approve "+proposed, "Approve the price book", "|birch|"), "active")
 	run("price show "+proposed, "birch")
 	book := "id: boxes\ncurrency: USD\neffective: 2025-01-01\ncharges:\n  - {id: boxes, meter: boxes, tiers: [{price: 2}]}\n"
+	admin.write(t, "prices.yaml", book+"  - {id: gpu, meter: gpu_seconds, tiers: [{price: 0.01}]}\n")
+	g.exit(1, "price publish prices.yaml", "line 6", "add `unit: s`")
 	admin.write(t, "prices.yaml", book)
 	deputy.write(t, "prices.yaml", book)
 	change("price publish prices.yaml")

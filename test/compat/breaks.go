@@ -28,13 +28,25 @@ var Breaks = []Break{
 		Old:       "exec " + addModel + "soon",
 		New:       "! exec " + addModel + "soon",
 	},
-	{
-		Changelog: "An ambiguous `max_budget`, such as `20.000USD`, is an error too.",
-		Test:      "TestReleasedScripts",
-		Report:    "strict_files.txt",
-		Old:       "exec creto apply -f doubtful --yes\n",
-		New:       "exit 1 creto apply -f doubtful --yes\n",
-	},
+	script(twoReadings, "strict_files.txt", "exec creto apply -f doubtful --yes\n", "exit 1 creto apply -f doubtful --yes\n"),
+	script(twoReadings, "inputfiles.txt", "exec creto price simulate --book book.yaml --usage doubtful.yaml -q\nstdout '^0\\.19$'", "exit 1 creto price simulate --book book.yaml --usage doubtful.yaml"),
+	script(twoReadings, "config_gateways.txt", "exec creto config check programs.yaml", "exit 1 creto config check programs.yaml"),
+	script(applyStrict, "strict_files.txt", "clear --yes --strict", "clear --yes"),
+	{Changelog: applyStrict, Test: "TestCommandsAndFlags", Report: "creto apply --strict: removed"},
+	script(amountUnits, "amounts.txt", "exec creto quota set / spend 5\n", "exit 1 creto quota set / spend 5\n"),
+	script(amountUnits, "cost.txt", "cost_usd=140000000", "cost_usd=0.14USD"),
+	script(amountUnits, "meter.txt", "=1500 --dim model=a", "=1.5s --dim model=a"),
+	script(amountUnits, "meter.txt", "=250 --dim model=a", "=0.25s --dim model=a"),
+	script(amountUnits, "meter.txt", "=250 --dim model=b", "=0.25s --dim model=b"),
+	script(amountUnits, "quota_customer.txt", "audio_seconds=90/day", "audio_seconds=0.09s/day"),
+	script(amountUnits, "quota_customer.txt", "gpu_seconds:90:day", "gpu_seconds:0.09s:day"),
+	script("A delegation's budget needs a valid meter name", "quota_customer.txt", "2fa:5:day", "mfa:5:day"),
+	script("needs `--dimension`", "inputfiles.txt", "comma\nstdout 'per", "comma --dimension zone\nstdout 'per"),
+	script(cachePrices, "price_correct.txt", "birch --input 3 ", "birch --input 3 --cache-read 3 --cache-write 3 "),
+	script(cachePrices, "price_correct.txt", "birch --input 2 ", "birch --input 2 --cache-read 2 --cache-write 2 "),
+	script(cachePrices, "price_fallback.txt", "5-6 --input 3 ", "5-6 --input 3 --cache-read 3 --cache-write 3 "),
+	script(cachePrices, "price_fallback.txt", "5-5 --input 5 ", "5-5 --input 5 --cache-read 5 --cache-write 5 "),
+	script(cachePrices, "price_add_model.txt", "--output 15 --replace", "--output 15 --cache-read 3 --cache-write 3 --replace"),
 	{
 		Changelog: "`creto account create --name customer:ID` fails if that customer's account is closed.",
 		Test:      "TestReleasedScripts",
@@ -91,3 +103,16 @@ var Breaks = []Break{
 const createGone = "creto account create --parent bot --name customer:gone -q\n"
 
 const addModel = "creto price add-model claude-opus-5-6 --input 5 --output 25 --replace --effective "
+
+// Entries of the changelog that several breaks quote.
+const (
+	twoReadings = "A value with two readings is an error"
+	applyStrict = "`creto apply --strict` is gone"
+	amountUnits = "An amount or limit of a meter with a scale needs its unit"
+	cachePrices = "A model without a family needs its cache prices"
+)
+
+// script returns the break of a released script.
+func script(changelog, name, old, new string) Break {
+	return Break{Changelog: changelog, Test: "TestReleasedScripts", Report: name, Old: old, New: new}
+}

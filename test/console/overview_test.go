@@ -26,12 +26,12 @@ func seedBudgets(t *testing.T) *devCluster {
 		"account create --name research", "account create --name sales", "budget set research 100USD/month", "budget set sales 50USD/month",
 		"agent create scout --account research --budget 10USD/total", "agent create pitch --account sales --budget 1USD/total",
 		"agent create miner --account research --budget 5USD/total --as dev-approver", "role set dev-approver member",
-		"usage add cost_usd=4100000000 --agent scout", "usage add cost_usd=4500000000 --agent miner",
+		"usage add cost_usd=4.1USD --agent scout", "usage add cost_usd=4.5USD --agent miner",
 	} {
 		d.creto(t, strings.Fields(command)...)
 	}
 	for range 2 {
-		cmd := exec.CommandContext(t.Context(), d.bin, "usage", "add", "cost_usd=6000000000", "--agent", "scout")
+		cmd := exec.CommandContext(t.Context(), d.bin, "usage", "add", "cost_usd=6USD", "--agent", "scout")
 		cmd.Env = d.environ()
 		if out, err := cmd.CombinedOutput(); err == nil {
 			t.Fatalf("usage above the budget was accepted: %s", out)
@@ -135,13 +135,13 @@ func TestOverview(t *testing.T) {
 	// Spending ends the long poll and is shown at once. Another agent's does not wake a member's page.
 	changedAt := func(v *viewer) string { return v.get("changes?after=0", 200) }
 	mine, all := changedAt(member), changedAt(admin)
-	d.creto(t, "usage", "add", "cost_usd=100000000", "--agent", "scout")
+	d.creto(t, "usage", "add", "cost_usd=0.1USD", "--agent", "scout")
 	admin.get("changes?after="+all, 200)
 	wantTable(admin, "&account=scout", "/research 2 100 8.7 0 91.3", "/research/scout 2 10 4.2 0 5.8")
 	if got := changedAt(member); got != mine {
 		t.Errorf("a member's last change: got %s, want %s", got, mine)
 	}
-	d.creto(t, "usage", "add", "cost_usd=500000000", "--agent", "miner")
+	d.creto(t, "usage", "add", "cost_usd=0.5USD", "--agent", "miner")
 	member.get("changes?after="+mine, 200)
 	member.get("overview", 200, "exhausted")
 
@@ -177,7 +177,7 @@ func TestOverview(t *testing.T) {
 	}
 
 	d.creto(t, "dev", "clock", "advance", "next-month")
-	d.creto(t, "usage", "add", "cost_usd=5000000000", "--agent", "closer")
+	d.creto(t, "usage", "add", "cost_usd=5USD", "--agent", "closer")
 	newViewer(t, d, "dev-owner").get("overview", 200, "5.00 USD a day, up from 1.", "0.00 USD a day, down from 0.0", "Nothing is waiting for you")
 }
 
@@ -186,7 +186,7 @@ func TestOverview(t *testing.T) {
 func seedForecast(t *testing.T, d *devCluster) {
 	for _, command := range []string{
 		"dev clock advance next-month", "dev clock advance 150h", "agent create closer --account sales", "agent create counter --quota tokens=1000/month",
-		"usage add cost_usd=39500000000 --agent closer", "usage add cost_usd=1000000000 --agent scout", "usage add tokens=900 --agent counter",
+		"usage add cost_usd=39.5USD --agent closer", "usage add cost_usd=1USD --agent scout", "usage add tokens=900 --agent counter",
 	} {
 		d.creto(t, strings.Fields(command)...)
 	}

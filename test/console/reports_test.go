@@ -59,7 +59,7 @@ func seedReports(t *testing.T, d *devCluster) {
 			"dev clock advance 24h")
 	}
 	do("meter define repositories --unit repository --aggregation unique_count --property repository",
-		"usage add llm_tokens_input=5000 --agent coder --dim model=unlisted --dim repository=example.com/acme/api", "usage add cost_eur=450000000 --agent coder",
+		"usage add llm_tokens_input=5000 --agent coder --dim model=unlisted --dim repository=example.com/acme/api", "usage add cost_eur=0.45EUR --agent coder",
 		"dev clock advance next-month", "dev clock advance 25h",
 		"invoice run --period last --issue --leave-unpriced --tax VAT=19 --out "+d.dir)
 }

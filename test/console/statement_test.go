@@ -110,7 +110,7 @@ func TestStatementSurvivesAChangeOfTeam(t *testing.T) {
 	}
 
 	d.creto(t, "account", "move", "ada-agent", "--to", "/")
-	d.creto(t, "price", "add-model", "small", "--input", "1000", "--output", "0", "--replace")
+	d.creto(t, "price", "add-model", "small", "--input", "1000", "--output", "0", "--cache-read", "1000", "--cache-write", "1000", "--replace")
 	if cli, console := d.creto(t, "usage", "statement", month)+"\n", finance.get(download, 200); cli != file || console != file {
 		t.Errorf("after the move, the CLI has\n%sand the console\n%swant\n%s", cli, console, file)
 	}

@@ -16,7 +16,6 @@ import (
 	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/limits"
-	"github.com/creto-systems/creto/meter/money"
 	"github.com/creto-systems/creto/nhi"
 )
 
@@ -84,7 +83,7 @@ func runCreate(ctx context.Context, env *cmdenv.Env, name string, o *createOptio
 	}
 	var moneyMeters []string
 	for _, text := range o.budgets {
-		q, err := money.ParseBudget(text)
+		q, err := limits.ParseBudget(text)
 		if err == nil && hasQuota(spec.Quotas, q) {
 			err = fmt.Errorf("--budget %q repeats a currency and period", text)
 		}

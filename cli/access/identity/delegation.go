@@ -15,7 +15,6 @@ import (
 	"github.com/creto-systems/creto/cli/signing"
 	meter "github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/limits"
-	"github.com/creto-systems/creto/meter/money"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz"
 	"github.com/creto-systems/creto/nhi/registry"
@@ -135,9 +134,6 @@ func delegationCreate(env *cmdenv.Env, c *cobra.Command, o linkOptions) error {
 		}
 		for i := range budgets {
 			if amount, ok := amounts[i]; ok {
-				if meter.CheckMeter(budgets[i].Meter) != nil {
-					env.Infof("warning: the budget of %q limits nothing, because no usage can have that meter; a meter's name starts with a lowercase letter", budgets[i].Meter)
-				}
 				if budgets[i].Limit, err = limits.Resolve(ctx, cl, w.Tenant(), budgets[i].Meter, amount, env.Settings.Warner(env.Err)); err != nil {
 					return err
 				}
@@ -285,7 +281,7 @@ func parseBudgets(texts []string) (out []registry.Budget, amounts map[int]limits
 	amounts = map[int]limits.Amount{}
 	for _, t := range texts {
 		if !strings.Contains(t, ":") {
-			q, err := money.ParseBudget(t)
+			q, err := limits.ParseBudget(t)
 			if err == nil && q.Period.Rolling() {
 				err = fmt.Errorf("invalid budget %q: a delegation cannot have a rolling window", t)
 			}
@@ -300,8 +296,7 @@ func parseBudgets(texts []string) (out []registry.Budget, amounts map[int]limits
 		if err != nil {
 			return nil, nil, nil, err
 		}
-		// A delegation allows more meter names than usage does, so only the rest is parsed.
-		l, err := limits.Parse("any", p[1]+"/"+p[2])
+		l, err := limits.Parse(p[0], p[1]+"/"+p[2])
 		if err == nil && l.Quota.Period.Rolling() {
 			err = fmt.Errorf("window %q is not hour, day, week, month or total", p[2])
 		}

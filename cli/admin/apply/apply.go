@@ -98,7 +98,7 @@ func NewDiffCmd(env *cmdenv.Env) *cobra.Command {
 		Example: "  creto diff -f quotas/\n  creto diff -f quotas/ -o json",
 		Args:    cmdenv.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			m, err := load(env, dir)
+			m, err := load(dir)
 			if err != nil {
 				return err
 			}
@@ -126,7 +126,7 @@ func NewDiffCmd(env *cmdenv.Env) *cobra.Command {
 // NewApplyCmd returns the "apply" command.
 func NewApplyCmd(env *cmdenv.Env) *cobra.Command {
 	var dir, reason string
-	var yes, prune, strict bool
+	var yes, prune bool
 	c := &cobra.Command{
 		Use: "apply", Short: "Apply YAML configuration",
 		Long: `Apply YAML configuration. The command lists the changes, asks for confirmation and submits one event
@@ -139,12 +139,9 @@ tenant admin confirms in the console. With --no-wait, the command does not wait 
 		Example: "  creto apply -f quotas/\n  creto apply -f quotas/ --yes --reason 'ticket 4711'",
 		Args:    cmdenv.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			m, err := load(env, dir)
+			m, err := load(dir)
 			if err != nil {
 				return err
-			}
-			if strict && len(m.Warnings) > 0 {
-				return cmdenv.StrictError(dir)
 			}
 			return signing.Act(c.Context(), env, signing.ByAuthority, func(ctx context.Context, by *signing.Actor) error {
 				cfg := manifest.Config{Conn: by.Client, Tenant: by.Tenant(), Reason: reason, Getenv: env.Getenv, Prune: prune}
@@ -160,21 +157,17 @@ tenant admin confirms in the console. With --no-wait, the command does not wait 
 	c.Flags().StringVarP(&dir, "files", "f", ".", "configuration directory")
 	c.Flags().BoolVar(&yes, "yes", false, "apply without asking for confirmation")
 	c.Flags().BoolVar(&prune, "prune", false, pruneHelp)
-	c.Flags().BoolVar(&strict, "strict", false, cmdenv.StrictHelp)
 	cmdenv.ReasonFlag(c, &reason)
 	return c
 }
 
-func load(env *cmdenv.Env, dir string) (*manifest.Manifest, error) {
+func load(dir string) (*manifest.Manifest, error) {
 	m, err := manifest.Load(dir)
 	if errors.As(err, new(*textfile.Error)) || errors.As(err, new(*price.BookError)) {
 		return nil, exit.LocalError(err)
 	}
 	if err != nil {
 		return nil, exit.LocalError(err, "--files selects the configuration directory; `creto export` creates one from the ledger")
-	}
-	for _, w := range m.Warnings {
-		env.Infof("warning: %s", w)
 	}
 	return m, nil
 }

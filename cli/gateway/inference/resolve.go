@@ -87,7 +87,7 @@ inference.resolve.`,
 			if err != nil {
 				return err
 			}
-			if err := o.readUsage(env, args[1:]); err != nil {
+			if err := o.readUsage(c.Context(), env, args[1:]); err != nil {
 				return err
 			}
 			return signing.Act(c.Context(), env, signing.ByAuthority, func(ctx context.Context, w *signing.Actor) error {
@@ -111,7 +111,7 @@ inference.resolve.`,
 }
 
 // readUsage checks the choice of flags, and reads the arguments and the file of --answer.
-func (o *resolveOptions) readUsage(env *cmdenv.Env, counts []string) (err error) {
+func (o *resolveOptions) readUsage(ctx context.Context, env *cmdenv.Env, counts []string) (err error) {
 	choices := 0
 	for _, given := range []bool{o.unbilled, o.Reserved, len(counts) > 0 || o.Reported, o.answer != ""} {
 		if given {
@@ -124,7 +124,7 @@ func (o *resolveOptions) readUsage(env *cmdenv.Env, counts []string) (err error)
 	if len(o.dims) > 0 && (o.unbilled || o.Reserved) {
 		return exit.UsageError(errors.New("--dim requires METER=N arguments, --reported or --answer"))
 	}
-	if o.Usage, err = cmdenv.ParseQuantities(counts); err != nil {
+	if o.Usage, err = env.ParseQuantities(ctx, counts); err != nil {
 		return err
 	}
 	if o.answer != "" {

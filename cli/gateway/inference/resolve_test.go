@@ -20,7 +20,7 @@ func TestAnswerIsReadForTheCallsModel(t *testing.T) {
 		if err := os.WriteFile(o.answer, []byte(event), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if err := o.readUsage(new(cmdenv.Env), nil); err != nil {
+		if err := o.readUsage(t.Context(), new(cmdenv.Env), nil); err != nil {
 			t.Fatalf("total %d: %v", total, err)
 		}
 		if err := o.readResponse("us.openai.gpt-9"); err != nil {

@@ -54,7 +54,7 @@ func serve(ctx context.Context, env *cmdenv.Env, o *serveOptions) error {
 		return exit.UsageError(errors.New("--config is required"), "`creto inference register` writes a configuration file")
 	}
 	load := func() (*gateway.Config, error) {
-		config, err := gateway.LoadConfig(o.config, cmdenv.FileWarnings(env, o.config))
+		config, err := gateway.LoadConfig(o.config)
 		if err == nil {
 			config.Listen = cmp.Or(o.listen, config.Listen)
 		}

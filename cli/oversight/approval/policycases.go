@@ -69,7 +69,7 @@ func runTests(env *cmdenv.Env, files *policyFiles, path string) error {
 	if err != nil {
 		return err
 	}
-	results, err := p.Test(text, cmdenv.FileWarnings(env, path))
+	results, err := p.Test(text)
 	if err != nil {
 		return exit.LocalError(fmt.Errorf("%s: %w", path, err))
 	}

@@ -58,7 +58,7 @@ code is 6 and the request stays open.`,
 				return err
 			}
 			req.Parameters = params
-			q, err := cmdenv.ParseQuantities(o.reserve)
+			q, err := env.ParseQuantities(c.Context(), o.reserve)
 			if err != nil {
 				return err
 			}

@@ -65,7 +65,7 @@ func serveGateway(ctx context.Context, env *cmdenv.Env, o *gatewayOptions) error
 		return exit.UsageError(errors.New("--drain must not be negative"))
 	}
 	load := func() (*mcpgateway.Config, error) {
-		return mcpgateway.LoadConfig(o.config, o.listen, cmdenv.FileWarnings(env, o.config))
+		return mcpgateway.LoadConfig(o.config, o.listen)
 	}
 	config, err := load()
 	if err != nil {

@@ -62,7 +62,7 @@ var memberRules = map[string]rule[*Member]{
 
 	cretov1.BudgetService_GetBudget_FullMethodName:  typed((*Member).getQuota),
 	cretov1.MeterService_GetQuota_FullMethodName:    typed((*Member).getQuota),
-	cretov1.CatalogService_GetMeter_FullMethodName:  typed(isMoneyMeter[*Member]),
+	cretov1.CatalogService_GetMeter_FullMethodName:  nil, // Filter leaves what it takes to write an amount
 	cretov1.MeterService_QueryUsage_FullMethodName:  typed((*Member).queryUsage),
 	cretov1.MeterService_StreamUsage_FullMethodName: typed((*Member).queryUsage),
 
@@ -284,7 +284,7 @@ func (m *Member) Filter(req, resp any) bool {
 		for _, b := range r.GetBooks() {
 			b.ProposedBy, b.ActivatedBy = nil, nil
 		}
-	case *cretov1.QueryCostResponse, *cretov1.GetQuotaResponse:
+	case *cretov1.QueryCostResponse, *cretov1.GetQuotaResponse, *cretov1.GetMeterResponse:
 		return Owner{ID: m.ID}.Filter(req, resp)
 	}
 	return true

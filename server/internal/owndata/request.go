@@ -14,7 +14,6 @@ import (
 	"github.com/creto-systems/creto/messaging/messageapi"
 	"github.com/creto-systems/creto/meter"
 	"github.com/creto-systems/creto/meter/kind"
-	"github.com/creto-systems/creto/meter/money"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
 	"github.com/creto-systems/creto/oversight"
@@ -43,7 +42,7 @@ var rules = map[string]rule[Owner]{
 	cretov1.NameService_GetNames_FullMethodName:         typed(Owner.getNames),
 
 	cretov1.BudgetService_GetBudget_FullMethodName:   typed(Owner.getBudget),
-	cretov1.CatalogService_GetMeter_FullMethodName:   typed(isMoneyMeter[Owner]),
+	cretov1.CatalogService_GetMeter_FullMethodName:   nil, // Filter leaves what it takes to write an amount
 	cretov1.MeterService_GetQuota_FullMethodName:     typed(Owner.getQuota),
 	cretov1.MeterService_QueryUsage_FullMethodName:   typed(Owner.queryUsage),
 	cretov1.MeterService_StreamUsage_FullMethodName:  typed(Owner.queryUsage),
@@ -224,12 +223,6 @@ func (o Owner) getBudget(s State, r *cretov1.GetBudgetRequest) bool {
 		account = o.Account[:]
 	}
 	return o.getQuota(s, &cretov1.GetQuotaRequest{Account: account, LinkId: r.GetLinkId()})
-}
-
-// isMoneyMeter lets a viewer find out whether a meter counts money.
-func isMoneyMeter[V any](_ V, _ State, r *cretov1.GetMeterRequest) bool {
-	_, ok := money.Currency(r.GetName())
-	return ok
 }
 
 func (o Owner) queryUsage(s State, r *cretov1.QueryUsageRequest) bool {

@@ -30,6 +30,11 @@ func (o Owner) Filter(req, resp any) bool {
 		if id := r.GetIdentity(); !o.is(id.GetId()) {
 			r.Identity = &cretov1.Identity{Id: id.GetId(), Type: id.GetType(), Status: id.GetStatus(), KeyId: id.GetKeyId()}
 		}
+	case *cretov1.GetMeterResponse:
+		m := r.GetMeter() // its filters and description can name customers
+		r.Meter = &cretov1.Meter{
+			Name: m.GetName(), Unit: m.GetUnit(), Scale: m.GetScale(), Aggregation: m.GetAggregation(), Kind: m.GetKind(), Standard: m.GetStandard(), Retired: m.GetRetired(),
+		}
 	case *cretov1.GetNamesResponse:
 		r.Partial = true // other IDs were dropped from the request
 	case *cretov1.QueryCostResponse:

@@ -33,3 +33,13 @@ func TestFilterRedactsOthers(t *testing.T) {
 		}
 	}
 }
+
+func TestMeterShowsOnlyHowToWriteAmounts(t *testing.T) {
+	for name, filter := range map[string]func(req, resp any) bool{"agent": Owner{}.Filter, "member": new(Member).Filter} {
+		r := &cretov1.GetMeterResponse{Meter: &cretov1.Meter{Name: "gpu", Unit: "s", Scale: 3, Description: "for Acme", Filters: []*cretov1.MeterFilter{{Values: []string{"acme"}}}}}
+		filter(nil, r)
+		if m := r.GetMeter(); m.GetUnit() != "s" || m.GetScale() != 3 || m.GetDescription() != "" || len(m.GetFilters()) > 0 {
+			t.Errorf("%s: got %v, want the unit and scale without description and filters", name, m)
+		}
+	}
+}

@@ -15,11 +15,11 @@ await browse(async (newPage) => {
   await page.locator("#inbox").getByText("dev-owner is blocked by the budget of scout").waitFor();
   await checkPage(page, "overview");
 
-  creto("usage", "add", "cost_usd=500000000", "--agent", "miner");
+  creto("usage", "add", "cost_usd=0.5USD", "--agent", "miner");
   await page.getByRole("listitem").filter({ hasText: /miner.*exhausted/s }).waitFor();
 
   await page.goto(url("spend"));
-  creto("usage", "add", "cost_eur=1230000000", "--agent", "scout");
+  creto("usage", "add", "cost_eur=1.23EUR", "--agent", "scout");
   await page.getByText("1.23 EUR").waitFor();
 
   // A commit reaches the page without a reload, and keeps focus and typed text.
@@ -27,7 +27,7 @@ await browse(async (newPage) => {
   await page.getByLabel("Team, agent or customer").fill("rese");
   const edit = page.getByRole("link", { name: "Edit budget of scout" });
   await edit.focus();
-  creto("usage", "add", "cost_usd=4000000000", "--agent", "scout");
+  creto("usage", "add", "cost_usd=4USD", "--agent", "scout");
   await page.getByRole("row", { name: /scout running low/ }).waitFor();
   assert.equal(await page.getByLabel("Team, agent or customer").inputValue(), "rese");
   assert.ok(await edit.evaluate((link) => link === document.activeElement));
@@ -79,9 +79,9 @@ await browse(async (newPage) => {
   creto("dev", "clock", "advance", "150h");
   creto("approver", "invite", "bob");
   creto("role", "set", "bob", "billing");
-  creto("usage", "add", "cost_usd=2000000000", "--agent", "scout");
+  creto("usage", "add", "cost_usd=2USD", "--agent", "scout");
   creto("agent", "create", "closer", "--account", "sales", "--quota", "tokens=1000/month");
-  creto("usage", "add", "cost_usd=38000000000", "tokens=900", "--agent", "closer");
+  creto("usage", "add", "cost_usd=38USD", "tokens=900", "--agent", "closer");
   const other = await newPage();
   await enroll(other, "bob", "overview");
   await other.getByRole("listitem").filter({ hasText: /sales.*at risk.*runs out by.*Request more/s }).waitFor();

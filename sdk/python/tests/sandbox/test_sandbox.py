@@ -270,7 +270,7 @@ def test_refusals(client, agent, create_agent, sandbox):
         with pytest.raises((creto.NotFoundError, creto.DeniedError, creto.AuthenticationError)):
             other.attach_sandbox(sandbox.id).run("true")
     with (
-        creto.Client(agent=create_agent("--quota=sandbox_wall_ns=1/day")) as poor,
+        creto.Client(agent=create_agent("--quota=sandbox_wall_ns=0.000000001s/day")) as poor,
         pytest.raises(creto.QuotaExceededError),
     ):
         poor.sandbox()

@@ -1,0 +1,57 @@
+package priced
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/creto-systems/creto/billing"
+	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/meter/catalog"
+	"github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/meter/price"
+	"github.com/creto-systems/creto/meter/versions"
+	"github.com/creto-systems/creto/nhi"
+)
+
+// CheckScale is the edge's check of a meter's definition. A price without a unit is per stored
+// integer, so another scale would multiply it.
+func CheckScale(v ledger.View, ev *nhi.Event) error {
+	next, err := kind.DecodeMeterBody(ev.Body)
+	if err != nil {
+		return err
+	}
+	if old, _ := catalog.Lookup(v, next.Name, versions.Latest); old.Scale == next.Scale {
+		return nil
+	}
+	for _, hash := range latestBooks(v) {
+		text, _ := billing.BookText(v, hash)
+		book, err := price.ParseBook(text)
+		if err != nil {
+			continue // the cluster has only its hash
+		}
+		if slices.ContainsFunc(book.Charges, func(c price.Charge) bool { return c.Meter == next.Name && c.Unit == "" }) {
+			return fmt.Errorf("a price book prices meter %s without a unit, so scale %d would change its price; "+
+				"first publish and approve a version whose charges have `unit: %s`", next.Name, next.Scale, next.Unit)
+		}
+	}
+	return nil
+}
+
+// latestBooks returns the last approved version and the last proposal of each price book.
+func latestBooks(v ledger.View) (hashes []nhi.Digest) {
+	newest, proposedAt := map[string]nhi.Digest{}, map[string]uint64{}
+	versions.Table[billing.Book](billing.TableBook).Each(v, func(hash []byte, _ uint64, b *billing.Book) {
+		if b.Proposed >= proposedAt[b.ID] {
+			newest[b.ID], proposedAt[b.ID] = nhi.Digest(hash), b.Proposed
+		}
+		if b.Activated != 0 {
+			hashes = append(hashes, nhi.Digest(hash))
+		}
+	})
+	hashes = slices.DeleteFunc(hashes, func(hash nhi.Digest) bool {
+		b, until, _ := billing.LookupBook(v, hash, versions.Latest)
+		return until != billing.Forever || newest[b.ID] == hash
+	})
+	return slices.AppendSeq(hashes, maps.Values(newest))
+}
