@@ -248,9 +248,9 @@ func (c *Config) complete() error {
 		}
 		models[d.Name] = d.Model
 	}
-	// Nodes must start with the file from release 0.8's setup, whose next run asks for the providers.
-	fromOldSetup := c.Node != nil && c.Defaults != ""
-	if unknown := UnknownProviders(c.Deployments); len(unknown) > 0 && !fromOldSetup {
+	// Setup checks this itself, but release 0.8's let older clusters pass, and their nodes must start.
+	fromSetup := c.Node != nil && c.Defaults != ""
+	if unknown := UnknownProviders(c.Deployments); len(unknown) > 0 && !fromSetup {
 		return fmt.Errorf("deployment %q: %w", c.Deployments[unknown[0]].Name, ErrUnknownProvider)
 	}
 	for i, a := range c.Aliases {

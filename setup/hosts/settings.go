@@ -71,7 +71,7 @@ func nodeSettings(f *spec.File, r *recovery.Data, i int, list []byte) (_ Setting
 	if len(r.Retired) > 0 {
 		errs = append(errs, s.addRotatedKeys(f, r, &cfg))
 	}
-	gateway, err := f.GatewayConfig(list != nil, include)
+	gateway, err := f.GatewayConfig(r.NewDefaults, list != nil, include)
 	s[datadir.GatewayConfigFile] = gateway
 	if len(f.MCPServers) > 0 {
 		servers, err := f.MCPConfig(include)

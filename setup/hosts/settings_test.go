@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/creto-systems/creto/gateway"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/oversight/mcpgateway"
 	"github.com/creto-systems/creto/sandbox/daemon"
@@ -175,8 +176,14 @@ func TestOnlyTLSDependsOnTheAgeOfTheCluster(t *testing.T) {
 	young := orPanic(settingsOf(f, keys, 0))
 	keys.NewDefaults = false
 	old := orPanic(settingsOf(f, keys, 0))
-	if got, want := string(old[datadir.GatewayConfigFile]), string(young[datadir.GatewayConfigFile]); got != want {
-		t.Errorf("got %s, want %s", got, want)
+	for _, s := range []Settings{young, old} {
+		path := filepath.Join(t.TempDir(), datadir.GatewayConfigFile)
+		if err := os.WriteFile(path, s[datadir.GatewayConfigFile], 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if d := orPanic(gateway.LoadNodeConfig(path, gateway.Node{})).Deployments[0]; !d.HostedSearch || !d.OwnModelsOnly || d.Provider != "groq" {
+			t.Errorf("got %+v, want the defaults of a new cluster", d)
+		}
 	}
 	if !strings.Contains(string(young[datadir.ConfigFile]), "api_min_tls") || strings.Contains(string(old[datadir.ConfigFile]), "api_min_tls") {
 		t.Error("want TLS 1.2 only in the new cluster")

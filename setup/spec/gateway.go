@@ -18,7 +18,10 @@ type Include func(name, source string) string
 
 // GatewayConfig returns gateway.yaml. It copies only the keys that the description has, because
 // even a false or a 0 would override a default.
-func (f *File) GatewayConfig(haveLimits bool, include Include) ([]byte, error) {
+//
+// The defaults that it states change nothing here. They keep the file as release 0.8 wrote it, so
+// that an upgrade needs no second restart, and a node that is rolled back routes as before.
+func (f *File) GatewayConfig(stateDefaults, haveLimits bool, include Include) ([]byte, error) {
 	var written struct{ Providers []map[string]any }
 	if err := yaml.Unmarshal(f.text, &written); err != nil {
 		return nil, err
@@ -26,9 +29,7 @@ func (f *File) GatewayConfig(haveLimits bool, include Include) ([]byte, error) {
 	deployments := slices.DeleteFunc(written.Providers, func(d map[string]any) bool { return d == nil })
 	for i, p := range f.Providers {
 		d, prefix := deployments[i], nodeupdate.ProviderPrefix+url.QueryEscape(p.Name)
-		if delete(d, "price"); p.Price != nil {
-			d["provider"] = p.priceProvider()
-		}
+		p.addDefaults(d, stateDefaults)
 		if p.KeyFile != "" {
 			d["key_file"] = include(prefix+".key", p.KeyFile)
 		}
@@ -44,7 +45,7 @@ func (f *File) GatewayConfig(haveLimits bool, include Include) ([]byte, error) {
 			d["model_limits"] = LimitsFile
 		}
 	}
-	config := map[string]any{"price_book": PriceBookID, "admission": f.Admission, "deployments": deployments}
+	config := map[string]any{"price_book": PriceBookID, "admission": f.Admission, "defaults": "recommended", "deployments": deployments}
 	if len(f.Providers) == 0 {
 		config["no_provider"] = true
 	}

@@ -64,3 +64,24 @@ func (p *preflight) noteProviderMistakes(book *price.Book) {
 		}
 	}
 }
+
+// addDefaults completes the keys of a provider's entry for gateway.yaml.
+func (p *Provider) addDefaults(keys map[string]any, stateDefaults bool) {
+	setDefault := func(key string, value any) {
+		if keys[key] == nil && value != "" {
+			keys[key] = value
+		}
+	}
+	delete(keys, "price")
+	if p.Price != nil {
+		keys["provider"] = p.priceProvider()
+	}
+	if !stateDefaults {
+		return
+	}
+	setDefault("hosted_search", true)
+	setDefault("own_models_only", true)
+	if p.Platform == "" { // a platform has its own default
+		setDefault("provider", p.HostProvider())
+	}
+}
