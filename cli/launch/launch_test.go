@@ -68,7 +68,7 @@ func TestLoopbackBypassesProxy(t *testing.T) {
 func TestClaude(t *testing.T) {
 	c := prepare(t, "", []string{"/opt/bin/Claude.exe"})
 	want := map[string]string{
-		"CLAUDE_CODE_PROVIDER_MANAGED_BY_HOST": "1", "ANTHROPIC_BASE_URL": "https://llm.example.com", "ANTHROPIC_AUTH_TOKEN": gateway.Token,
+		"CLAUDE_CODE_PROVIDER_MANAGED_BY_HOST": "1", "OPENAI_AGENTS_DISABLE_TRACING": "true", "ANTHROPIC_BASE_URL": "https://llm.example.com", "ANTHROPIC_AUTH_TOKEN": gateway.Token,
 		"OPENAI_BASE_URL": gateway.URL, "OPENAI_API_KEY": gateway.Token,
 	}
 	if diff := cmp.Diff(want, c.Env); diff != "" {
