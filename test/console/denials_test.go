@@ -30,7 +30,7 @@ func testDenials(t *testing.T, d *devCluster) {
 		dir := t.TempDir()
 		check(t, os.WriteFile(filepath.Join(dir, "hard"), []byte(hard), 0o600))
 		check(t, os.WriteFile(filepath.Join(dir, "soft"), []byte(askingRules), 0o600))
-		d.creto(t, "policy", "publish", "--as", d.vars["CRETO_AUTHORITY"], "--hard", filepath.Join(dir, "hard"), "--soft", filepath.Join(dir, "soft"), "--chains", "testdata/chains.yaml")
+		d.creto(t, "policy", "publish", "--prune", "--as", d.vars["CRETO_AUTHORITY"], "--hard", filepath.Join(dir, "hard"), "--soft", filepath.Join(dir, "soft"), "--chains", "testdata/chains.yaml")
 	}
 	publish(denyingRules)
 	for _, command := range []string{"approver invite sam", "role set sam security", "role set dev-approver billing"} {

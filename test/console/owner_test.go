@@ -28,7 +28,7 @@ func TestOwnerRequestsAndPolicyChanges(t *testing.T) {
 	d.creto(t, "role", "set", "dev-reviewer", "member")
 	d.creto(t, "agent", "create", "bot", "--as", "dev-reviewer", "--scope", "tool.*,mcp.*,refund")
 	token := d.creto(t, "agent", "env", "bot", "--api", "-q")
-	publish := []string{"policy", "publish", "--as", d.vars["CRETO_AUTHORITY"], "--chains", "testdata/chains.yaml", "--soft"}
+	publish := []string{"policy", "publish", "--prune", "--as", d.vars["CRETO_AUTHORITY"], "--chains", "testdata/chains.yaml", "--soft"}
 	d.creto(t, append(publish, "testdata/owner.cedar")...)
 	owner, approver, admin := newViewer(t, d, "dev-reviewer"), newViewer(t, d, "dev-approver"), newViewer(t, d, "dev-owner")
 

@@ -148,7 +148,7 @@ func TestPolicyAndCallPages(t *testing.T) {
 		d.creto(t, append(publish, "--totals", totals)...)
 		admin.get("policy", http.StatusOK, "Version 2", "refunded")
 		for range 9 {
-			d.creto(t, publish...)
+			d.creto(t, append(publish, "--prune")...)
 		}
 		page := admin.get("policy/history", http.StatusOK, "Version 11", "+- name: refunded", "-- name: refunded")
 		admin.get("policy/history"+find(`href="(\?at=\d+)"`, page)[0], http.StatusOK, "Version 1", "+    - eligible: [dev-reviewer]")

@@ -228,7 +228,7 @@ func rulesAndPricesReturnSpares(t *testing.T, s *scenario) {
 	s.run(t, "policy", "publish", "--hard", "closed.cedar", "--as", "tenant/authority.key")
 	s.awaitReturn(a, "a new policy")
 	g.fail(a, request{}, http.StatusForbidden, "policy_denied")
-	s.run(t, "policy", "publish", "--hard", "hard.cedar", "--as", "tenant/authority.key")
+	s.run(t, "policy", "publish", "--prune", "--hard", "hard.cedar", "--as", "tenant/authority.key")
 	if s.call(old).reserved.Book == s.call(repriced).reserved.Book {
 		t.Error("a call used the old price book")
 	}

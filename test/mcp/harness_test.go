@@ -61,7 +61,7 @@ func (d *dev) publish(t *testing.T, hard, soft string) {
 	for name, text := range map[string]string{"hard.cedar": hard, "soft.cedar": soft, "chains.yaml": policyFiles["chains.yaml"]} {
 		check(t, os.WriteFile(filepath.Join(d.dir, name), []byte(text), 0o600))
 	}
-	d.creto(t, "policy", "publish", "--hard", "hard.cedar", "--soft", "soft.cedar", "--chains", "chains.yaml")
+	d.creto(t, "policy", "publish", "--prune", "--hard", "hard.cedar", "--soft", "soft.cedar", "--chains", "chains.yaml")
 }
 
 func (d *dev) token(t *testing.T, agent string) string {

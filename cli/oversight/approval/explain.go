@@ -12,6 +12,7 @@ import (
 
 	"github.com/creto-systems/creto/access/agents"
 	"github.com/creto-systems/creto/access/names"
+	"github.com/creto-systems/creto/admin/team"
 	"github.com/creto-systems/creto/cli/cmdenv"
 	"github.com/creto-systems/creto/cli/exit"
 	message "github.com/creto-systems/creto/messaging/kind"
@@ -90,9 +91,10 @@ the action, unless you set it with --total.
 The decision is allow, confirm (left to the agent's owner), approval, deny, error (denied because a
 rule failed to evaluate), or refused (by something other than policy). The exit code is 0 for all.
 
-The published policy is used unless you name files. Without --agent, the principal is an agent that
-no rule names, in the team of the resource if that is an account. With files and without --agent, the
-command needs no cluster, and the agent is in no team unless you pass --supervision.`,
+The published policy is used unless you name files. With --agent, single files add to it, as they do
+in "creto policy publish". Without --agent, the principal is an agent that no rule names, in the team
+of the resource if that is an account. With files and without --agent, the command needs no cluster,
+and the agent is in no team unless you pass --supervision.`,
 		Example: `  creto policy explain pay invoice:7 --params '{"amount":60000,"currency":"EUR"}' --agent bot
   creto policy explain change.deploy service:api --dir policy
   creto policy explain message.send mailbox/reviewer --agent bot`,
@@ -177,10 +179,30 @@ func (o *explainOptions) runOffline(env *cmdenv.Env, action policy.Action) error
 }
 
 func (o *explainOptions) load(ctx context.Context, env *cmdenv.Env, cluster policy.Cluster, local bool) (*policy.Policy, error) {
-	if local {
-		return o.files.compile(env, func(text string) (nhi.ID, error) { return env.ResolveIdentity(ctx, text) })
+	resolve := func(text string) (nhi.ID, error) { return env.ResolveIdentity(ctx, text) }
+	switch {
+	case !local:
+		return cluster.Current(ctx)
+	case o.files.dir != "":
+		return o.files.compile(env, resolve)
 	}
-	return cluster.Current(ctx)
+	files, err := o.files.parts(env)
+	if err != nil {
+		return nil, err
+	}
+	published, epoch, err := cluster.Published(ctx)
+	if err != nil {
+		return nil, err
+	}
+	merged, _, err := mergeFiles(team.Merge{Published: published, Files: files, First: epoch == 0}, resolve)
+	if err != nil {
+		return nil, err
+	}
+	body, err := checkSource(env, merged, resolve)
+	if err != nil {
+		return nil, err
+	}
+	return policy.Compile(body)
 }
 
 // requester finds the delegation and account of --agent: those of its newest token, unless flags name others.

@@ -22,7 +22,7 @@ type policyFiles struct{ hard, soft, chains, totals, dir string }
 
 func (p *policyFiles) add(c *cobra.Command) {
 	f := c.Flags()
-	f.StringVar(&p.hard, "hard", "", "Cedar file with the hard policies: permit and forbid (default: those of a new tenant)")
+	f.StringVar(&p.hard, "hard", "", "Cedar file with the hard policies: permit and forbid")
 	f.StringVar(&p.soft, "soft", "", "Cedar file with the soft policies: forbid with @oversight(\"chain\")")
 	f.StringVar(&p.chains, "chains", "", "YAML file with the approval chains")
 	f.StringVar(&p.totals, "totals", "", "YAML file with the running totals")
@@ -59,13 +59,25 @@ A chain "group.NAME" needs no definition: one member of that group approves with
 See docs/reference/policies.md for actions and context fields, and docs/guides/totals.md
 for limits on sums, such as payments per day.`
 
-// source reads the files.
+// source reads the files as a whole policy. Without hard rules, it has those of a new tenant.
 func (p *policyFiles) source(env *cmdenv.Env) (*policy.Source, error) {
 	if p.dir != "" {
 		s, err := policy.ReadDir(p.dir)
 		return s, exit.LocalOr(err)
 	}
-	s := &policy.Source{Hard: authz.DefaultHard, HardName: p.hard, SoftName: p.soft, ChainsName: p.chains, TotalsName: p.totals}
+	s, err := p.parts(env)
+	if err != nil {
+		return nil, err
+	}
+	if p.hard == "" {
+		s.Hard = authz.DefaultHard
+	}
+	return s, s.AddGroupChains()
+}
+
+// parts reads only the files that are named one by one.
+func (p *policyFiles) parts(env *cmdenv.Env) (*policy.Source, error) {
+	s := &policy.Source{HardName: p.hard, SoftName: p.soft, ChainsName: p.chains, TotalsName: p.totals}
 	for _, f := range []struct {
 		what, path string
 		limit      int64
@@ -83,7 +95,7 @@ func (p *policyFiles) source(env *cmdenv.Env) (*policy.Source, error) {
 		}
 		*f.to = string(text)
 	}
-	return s, s.AddGroupChains()
+	return s, nil
 }
 
 func (p *policyFiles) compile(env *cmdenv.Env, resolve policy.Resolver) (*policy.Policy, error) {

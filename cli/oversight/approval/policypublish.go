@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -14,6 +15,7 @@ import (
 	"github.com/creto-systems/creto/cli/cmdenv"
 	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/cli/signing"
+	"github.com/creto-systems/creto/internal/shellword"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/oversight/kind"
 	"github.com/creto-systems/creto/oversight/policy"
@@ -29,49 +31,58 @@ type policyPublished struct {
 func (p policyPublished) QuietID() string { return p.Epoch.String() }
 
 func newPolicyPublishCmd(env *cmdenv.Env) *cobra.Command {
-	var files policyFiles
 	p := &publication{env: env}
 	c := &cobra.Command{
-		Use: "publish", Short: "Replace the tenant's policy",
-		Long: "Replace the tenant's whole policy. The new policy applies from the next event.\n" +
-			"The rules that setup or the console generated stay, unless you pass --prune. The command names\n" +
-			"each rule and chain that it keeps or removes.\n" +
-			"It is refused if somebody else publishes at the same time, and names the open requests that it voids.\n" +
-			"Without files, this restores the default policy; it refuses to if ./policy contains policy files.\n\n" + policyHelp +
+		Use: "publish", Short: "Change the tenant's policy",
+		Long: `Change the tenant's policy. The new policy applies from the next event.
+
+--hard, --soft, --chains and --totals add to the published policy. A rule, chain or total replaces the
+one with the same name, and the others stay until you pass --remove. --dir replaces the whole policy,
+except for the rules that setup or the console generated. --prune publishes exactly your files, or
+without any, the default policy.
+
+The command names what it changes and removes, and the open requests that it voids. It is refused if
+somebody else publishes at the same time.
+
+` + policyHelp +
 			"\n\nSign as the tenant authority (--as), or as a human whom the current policy allows to publish.\n" +
 			"In a strict tenant, that human also needs the tenant-admin role, or a permit that names\npolicy.publish.",
 		Example: `  creto policy publish --dir policy
-  creto policy publish --hard hard.cedar --soft soft.cedar --chains chains.yaml
+  creto policy publish --soft soft.cedar --chains chains.yaml --remove payments-over-100
   # soft.cedar: payments above 500 euros wait for the chain "payments"
   @id("payments-over-500") @oversight("payments")
   forbid (principal is Agent, action == Action::"pay", resource) when { context.amount > 50000 };`,
 		Args: cmdenv.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) (err error) {
-			if files == (policyFiles{}) && policy.HasFiles(defaultPolicyDir) {
-				return exit.UsageError(errors.New("no policy files were named, but ./policy contains some"),
-					"to publish them, pass --dir policy", "to restore the default policy, which requires no approvals, run this in another directory")
+			if p.files == (policyFiles{}) && len(p.remove) == 0 && (!p.prune || policy.HasFiles(defaultPolicyDir)) {
+				return exit.UsageError(errors.New("no policy files were named"), "to publish a directory such as ./policy, pass --dir policy",
+					"to restore the default policy, which requires no approvals, pass --prune in a directory without ./policy")
 			}
 			p.resolve = func(text string) (nhi.ID, error) { return env.ResolveIdentity(c.Context(), text) }
-			if p.source, err = files.source(env); err != nil {
-				return err
+			if p.merges() {
+				p.source, err = p.files.parts(env)
+			} else {
+				p.source, err = p.files.source(env)
 			}
-			if p.body, err = checkSource(env, p.source, p.resolve); err != nil {
+			if err != nil {
 				return err
-			}
-			if _, err := p.body.Encode(); err != nil {
-				return exit.UsageError(err)
 			}
 			return signing.Act(c.Context(), env, signing.ByAuthority, p.publish)
 		},
 	}
-	files.add(c)
-	c.Flags().BoolVar(&p.prune, "prune", false, "also remove the rules that setup or the console generated")
+	p.files.add(c)
+	c.Flags().StringArrayVar(&p.remove, "remove", nil, "`NAME` of a rule, chain or total to remove (repeatable)")
+	c.Flags().BoolVar(&p.prune, "prune", false, "remove all that the files lack, also the rules that setup or the console generated")
+	c.MarkFlagsMutuallyExclusive("remove", "dir")
+	c.MarkFlagsMutuallyExclusive("remove", "prune")
 	return c
 }
 
 // publication is one run of "policy publish".
 type publication struct {
 	env     *cmdenv.Env
+	files   policyFiles
+	remove  []string
 	prune   bool
 	resolve policy.Resolver
 	source  *policy.Source // the files
@@ -80,20 +91,52 @@ type publication struct {
 	notes   []string // printed after it has succeeded
 }
 
-// compare adds the published rules that stay to the body, and notes what becomes of the others.
+func (p *publication) merges() bool { return p.files.dir == "" && !p.prune }
+
+// mergeFiles returns the published policy with the files added, and names what stays besides them.
+func mergeFiles(m team.Merge, resolve policy.Resolver) (*policy.Source, []string, error) {
+	if _, err := m.Files.Encode(resolve); err != nil { // now, an error has the line in the file
+		return nil, nil, err
+	}
+	merged, kept, err := m.Source()
+	if e, ok := errors.AsType[*team.CatchAllError](err); ok {
+		return nil, nil, exit.UsageError(fmt.Errorf("%s: %w", m.Files.HardName, err), "to allow only what is permitted by name, pass --remove "+shellword.Quote(e.Rule),
+			fmt.Sprintf("to keep it, add to the file: @id(%q) permit (principal, action, resource);", e.Rule))
+	}
+	return merged, kept, exit.LocalOr(err)
+}
+
+// compare sets the body, with the published rules that stay, and notes what becomes of the others.
 func (p *publication) compare(ctx context.Context, cluster policy.Cluster) error {
 	published, epoch, err := cluster.Published(ctx)
-	if code := status.Code(err); code == codes.PermissionDenied || code == codes.Unauthenticated { // a publisher needs no right to read
-		p.notes = append(p.notes, "warning: you cannot read the previous policy, so it was replaced whole, including any rules that setup or the console generated")
-		return nil
+	if code := status.Code(err); p.prune && (code == codes.PermissionDenied || code == codes.Unauthenticated) { // nothing is kept
+		p.body, err = checkSource(p.env, p.source, p.resolve)
+		return err
 	}
 	if err != nil {
+		return fmt.Errorf("read the published policy: %w", err)
+	}
+	if p.merges() {
+		var kept []string
+		if p.source, kept, err = mergeFiles(team.Merge{Published: published, Files: p.source, Remove: p.remove, First: epoch == 0}, p.resolve); err != nil {
+			return err
+		}
+		if len(kept) > 0 {
+			p.notes = append(p.notes, "the policy also keeps (--remove NAME removes one): "+strings.Join(kept, ", "))
+		}
+	}
+	if p.body, err = checkSource(p.env, p.source, p.resolve); err != nil {
 		return err
 	}
 	p.options = append(p.options, creto.WithSaltedAddendum(kind.Replaces(epoch)))
 	replacement, err := team.Replace(ctx, cluster, published, p.source, p.prune)
 	if err != nil {
 		return err
+	}
+	for _, name := range p.remove {
+		if slices.Contains(replacement.Kept, "rule "+name) {
+			return exit.UsageError(fmt.Errorf("cannot remove rule %q: setup or the console generated it", name), "change the set-up file, or use the console")
+		}
 	}
 	if losses := replacement.Losses(); losses != "" && epoch != 0 {
 		p.notes = append(p.notes, "the new policy "+losses)

@@ -152,7 +152,7 @@ class DevCluster:
                 if text is not None:
                     Path(directory, name).write_text(text, encoding="utf-8")
                     flags.append(f"--{name}={Path(directory, name)}")
-            self.run("policy", "publish", *flags)
+            self.run("policy", "publish", "--prune", *flags)
 
     def pending(self, agent: Agent, *, count: int = 1, timeout: float = 60) -> list[int]:
         """Wait until the agent has `count` pending requests, and return all, oldest first."""

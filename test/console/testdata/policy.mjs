@@ -39,7 +39,7 @@ await browse(async (newPage) => {
   await press("Review changes");
   await page.getByRole("button", { name: "Publish policy" }).waitFor();
   await checkPage(page, "policy-edit");
-  const theirs = creto("policy", "publish", "--chains", "testdata/chains.yaml", "-q");
+  const theirs = creto("policy", "publish", "--prune", "--chains", "testdata/chains.yaml", "-q");
   await press("Publish policy");
   await page.getByText(`Version ${theirs} was published while you were editing`).waitFor();
   assert.equal(published().hard, hard);

@@ -43,7 +43,7 @@ func (c *Cluster) Permit(t testing.TB, cedar string) {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "hard.cedar")
 	check(t, os.WriteFile(file, []byte(authz.DefaultHard+cedar), 0o600))
-	c.Run(t, "policy", "publish", "--hard", file, "--as", c.Ready.AuthorityKey)
+	c.Run(t, "policy", "publish", "--prune", "--hard", file, "--as", c.Ready.AuthorityKey)
 }
 
 // Info returns a sandbox, even if its agent was revoked.
