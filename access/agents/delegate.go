@@ -313,8 +313,9 @@ func sameScopes(a, b []registry.Scope) bool {
 	return slices.CompareFunc(a, b, registry.Scope.Compare) == 0
 }
 
-// delegate registers a new delegation and a token that expires with it, then stores both.
-func (m *Manager) delegate(ctx context.Context, authority *creto.Agent, from *issuer, p *Profile, scopes []registry.Scope, ttl time.Duration) error {
+// delegate registers a new delegation and a token that expires with it, then stores both. It revokes
+// the given delegations in the same change request.
+func (m *Manager) delegate(ctx context.Context, authority *creto.Agent, from *issuer, p *Profile, scopes []registry.Scope, ttl time.Duration, revoke ...[]byte) error {
 	if err := m.checkDeputyScopes(scopes); err != nil {
 		return err
 	}
@@ -330,6 +331,9 @@ func (m *Manager) delegate(ctx context.Context, authority *creto.Agent, from *is
 
 	token, err := m.createToken(ctx, change.SignedBy(authority), p, id, link)
 	if err != nil {
+		return err
+	}
+	if err := revokeLinks(ctx, authority, id, revoke); err != nil {
 		return err
 	}
 	next := *p

@@ -33,6 +33,8 @@ type Renewed struct {
 	HandedOver bool
 	// Installed reports that an earlier command has requested these credentials, so none were issued.
 	Installed bool
+	// Narrowed reports that earlier delegations allowed more than the new one, and were revoked.
+	Narrowed bool
 }
 
 // Renew issues a new delegation and token to the stored agent of that name. If that changes the owner
@@ -112,6 +114,11 @@ func (m *Manager) renew(ctx context.Context, p *Profile, r Renewal, installed *P
 	}
 	scopes = withSupervision(scopes, old.Scopes, p.Account, r.Supervised)
 	p.DataClass = cmp.Or(r.DataClass, p.DataClass)
+	if r.DataClass != "" {
+		if err := m.checkBoundClass(ctx, p); err != nil {
+			return nil, err
+		}
+	}
 	authority, err := m.connect(ctx, m.Authority, nhi.LinkID{})
 	if err != nil {
 		return nil, err
@@ -127,13 +134,17 @@ func (m *Manager) renew(ctx context.Context, p *Profile, r Renewal, installed *P
 	if installed != nil && installed.Link == p.Link && installed.DataClass == p.DataClass && sameScopes(scopes, old.Scopes) {
 		finished, err = m.isRecent(ctx, old, r.TTL)
 	}
+	var wider [][]byte
+	if changesTerms := len(r.Scopes) > 0 || r.Supervised != nil || r.DataClass != ""; err == nil && !finished && changesTerms {
+		wider, err = m.widerLinks(ctx, p, old.Issuer, scopes)
+	}
 	if err == nil && !finished {
-		err = m.delegate(ctx, authority, issuer, p, scopes, r.TTL)
+		err = m.delegate(ctx, authority, issuer, p, scopes, r.TTL, wider...)
 	}
 	if err == nil && r.RevokeOld {
 		err = m.revokeOld(ctx, authority, p)
 	}
-	return &Renewed{Profile: p, Installed: finished}, err
+	return &Renewed{Profile: p, Installed: finished, Narrowed: len(wider) > 0}, err
 }
 
 // revokeOld revokes the delegations of an agent's earlier tokens, or all others if it keeps no token.

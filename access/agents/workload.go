@@ -40,19 +40,24 @@ func (m *Manager) NewestToken(ctx context.Context, id nhi.ID) (*registry.Token, 
 	return token, nil
 }
 
+// bindings returns the tenant's workload bindings.
+func (m *Manager) bindings(ctx context.Context) ([]*cretov1.WorkloadBinding, error) {
+	req := &cretov1.ListWorkloadBindingsRequest{Tenant: m.Tenant[:], PageSize: 1000}
+	all, err := paging.All(ctx, cretov1.NewWorkloadServiceClient(m.conn()).ListWorkloadBindings, req, (*cretov1.ListWorkloadBindingsResponse).GetBindings)
+	if err != nil {
+		return nil, fmt.Errorf("list workload bindings: %w", err)
+	}
+	return all, nil
+}
+
 // boundAgents returns the agents that have a workload binding.
 func (m *Manager) boundAgents(ctx context.Context) (map[nhi.ID]bool, error) {
+	all, err := m.bindings(ctx)
 	bound := make(map[nhi.ID]bool)
-	req := &cretov1.ListWorkloadBindingsRequest{Tenant: m.Tenant[:], PageSize: 1000}
-	for r, err := range paging.Pages(ctx, cretov1.NewWorkloadServiceClient(m.conn()).ListWorkloadBindings, req) {
-		if err != nil {
-			return nil, fmt.Errorf("list workload bindings: %w", err)
-		}
-		for _, b := range r.GetBindings() {
-			bound[names.ToID(b.GetAgent())] = true
-		}
+	for _, b := range all {
+		bound[names.ToID(b.GetAgent())] = true
 	}
-	return bound, nil
+	return bound, err
 }
 
 // ExchangesTokens reports whether an agent's static tokens were dropped for token exchange.
@@ -64,23 +69,25 @@ func (m *Manager) ExchangesTokens(ctx context.Context, info Info) (bool, error) 
 	return bound[info.ID], err
 }
 
-// DropTokens revokes an agent's static tokens. If the store has the agent, DropTokens also deletes the
-// stored token, and renewals store no other.
-func (m *Manager) DropTokens(ctx context.Context, authority *creto.Agent, id nhi.ID) error {
-	info, err := m.Get(ctx, id)
-	if err != nil {
-		return err
-	}
-	if p := m.Store.Find(id, info.Name); p != nil {
-		if err := m.Store.dropToken(p.Name); err != nil {
-			return err
-		}
-	}
+// RevokeTokens revokes an agent's static tokens.
+func (m *Manager) RevokeTokens(ctx context.Context, authority *creto.Agent, id nhi.ID) error {
 	held, err := m.credentials(ctx, id, false)
 	if err != nil {
 		return err
 	}
 	return m.revokeTokens(ctx, change.SignedBy(authority), held.GetTokens())
+}
+
+// DropToken deletes an agent's token if the store has the agent. Renewals then store no other.
+func (m *Manager) DropToken(ctx context.Context, id nhi.ID) error {
+	info, err := m.Get(ctx, id)
+	if err != nil {
+		return err
+	}
+	if p := m.Store.Find(id, info.Name); p != nil {
+		return m.Store.dropToken(p.Name)
+	}
+	return nil
 }
 
 func (s Store) dropToken(name string) error {

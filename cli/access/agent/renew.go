@@ -33,7 +33,8 @@ quotas, and by default its scope and data class. For one NAME, the output includ
 A supervised agent stays supervised, also with --scope, unless you pass --supervised=false.
 
 The old delegation and token work until they expire, so you can roll out the new token first.
-Use --revoke-old after a token has leaked, or when you narrow the scope.
+They are revoked at once if the renewal narrows the agent: a smaller scope, --supervised, or a more
+sensitive data class. Use --revoke-old after a token has leaked.
 Sub-agents depend on the old delegation: renew them after their parent.
 Messages that were sent under a revoked delegation and are still pending are not delivered.
 
@@ -52,7 +53,7 @@ A workload from "creto setup" has no key or token to copy, so the filters always
 --as with a NAME or with --owner hands agents to a new owner. That rotates each agent's key and
 revokes all its earlier delegations and tokens, and those of its sub-agents.`,
 		Example: `  creto agent renew bot
-  creto agent renew bot --scope usage --revoke-old
+  creto agent renew bot --scope usage
   creto agent renew --expiring-within 30d --dry-run
   creto agent renew --expiring-within 30d --without-owner --include-remote
   creto agent renew --owner carol --as bob`,
@@ -136,6 +137,9 @@ func (o *renewOptions) renewOne(ctx context.Context, env *cmdenv.Env, name strin
 		}
 		if remote && !renewed.NoToken {
 			env.Infof("the key of %[1]s is on another machine; copy %[1]s.token and %[1]s.json there from %[2]s", renewed.Name, store.Dir)
+		}
+		if renewed.Narrowed {
+			env.Infof("the earlier tokens of %s allowed more, so they no longer work; hand out the new one, and renew its sub-agents", renewed.Name)
 		}
 		if renewed.HandedOver {
 			env.Infof("%s has a new owner and a new key; its earlier tokens and delegations and those of its sub-agents are revoked", p.Name)

@@ -33,12 +33,12 @@ The nodes must trust the issuer (workload_issuers in node.yaml). The tokens have
 kinds of the agent's newest token. The binding follows "creto agent renew", but stops working when
 the agent gets a new owner.
 
---revoke-tokens leaves the agent without a static token: it revokes the agent's tokens, deletes the
-stored one, and keeps "creto agent renew" from storing another.
+The agent is left without a static token: the command revokes its tokens, deletes the stored one, and
+keeps "creto agent renew" from storing another. Pass --revoke-tokens=false while programs still use one.
 
 The subject and claims stay in the permanent log. Signed by the tenant's authority or a registrar.`,
 		Example: "  creto workload bind reports --issuer https://kubernetes.default.svc.cluster.local \\\n" +
-			"    --audience creto --subject system:serviceaccount:prod:reports --revoke-tokens\n" +
+			"    --audience creto --subject system:serviceaccount:prod:reports\n" +
 			"  creto workload bind reviewer --issuer https://token.actions.githubusercontent.com \\\n" +
 			"    --audience creto --claim repository_id=456789 --claim ref=refs/heads/main --claim event_name=push",
 		Args: cmdenv.ExactArgs("AGENT"),
@@ -62,7 +62,7 @@ The subject and claims stay in the permanent log. Signed by the tenant's authori
 	f.StringVar(&o.selector.Subject, "subject", "", "the JWT's sub claim")
 	f.StringArrayVar(&o.claims, "claim", nil, "required claim as `NAME=VALUE`; /a/b names a nested claim; repeatable")
 	f.StringSliceVar(&o.kinds, "kind", nil, "allowed event kind; repeatable (default: those of the agent's newest token)")
-	f.BoolVar(&o.revokeTokens, "revoke-tokens", false, "revoke the agent's static tokens and delete the stored one")
+	f.BoolVar(&o.revokeTokens, "revoke-tokens", true, "revoke the agent's static tokens and delete the stored one")
 	return c
 }
 
@@ -97,18 +97,26 @@ func bind(ctx context.Context, env *cmdenv.Env, w *signing.Actor, b *workload.Bi
 	if err != nil {
 		return exit.UsageError(err)
 	}
-	if !revokeTokens {
-		w.BeforeSecondAdmin(signing.Note("The binding works only after the second admin has confirmed."))
+	if revokeTokens {
+		if m.Store, err = env.Settings.KeyStore(); err != nil {
+			return err
+		}
 	}
-	if _, err := w.Do(ctx, workload.KindBind, body); err != nil {
+	w.BeforeSecondAdmin(signing.Note("The binding works only after the second admin has confirmed. If this command ends before that, repeat it afterward."))
+	if err := w.Together(func() error {
+		if _, err := w.Do(ctx, workload.KindBind, body); err != nil || !revokeTokens {
+			return err
+		}
+		if err := m.RevokeTokens(ctx, w.Agent, b.Agent); err != nil {
+			return fmt.Errorf("static tokens may remain; repeat the command: %w", err)
+		}
+		return nil
+	}); err != nil {
 		return err
 	}
 	if revokeTokens {
-		if m.Store, err = env.Settings.KeyStore(); err == nil {
-			err = w.Together(func() error { return m.DropTokens(ctx, w.Agent, b.Agent) })
-		}
-		if err != nil {
-			return fmt.Errorf("the workload is bound, but static tokens may remain; repeat the command: %w", err)
+		if err := m.DropToken(ctx, b.Agent); err != nil {
+			return fmt.Errorf("the workload is bound, but its revoked token is still stored; repeat the command: %w", err)
 		}
 	}
 	page, _, err := fetchPage(ctx, w.Client, tenant[:], 1, b.Name)
