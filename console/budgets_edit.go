@@ -16,6 +16,7 @@ import (
 	"github.com/creto-systems/creto/meter/money"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
 // CanEditBudgets reports whether the person can set budgets without a delegation. The ledger enforces it.
@@ -98,12 +99,13 @@ func planBudget(r *request, p *proposal, row budgetindex.Row) (notice string, er
 	}
 	if action == "set" {
 		b := kind.QuotaBody{Account: row.Account, Meter: kind.MoneyMeter(currency), Period: period, Limit: amount, Mode: kind.Block, Thresholds: budgets.DefaultThresholds()}
+		var old *cretov1.Counter
 		if i >= 0 {
-			b = budgets.WithLimit(&row.Budgets[i].Counter, amount)
+			b, old = budgets.WithLimit(&row.Budgets[i].Counter, amount), row.Budgets[i].Proto()
 		}
 		b.Last, b.Reason = last, field("reason")
 		notice = fmt.Sprintf("Budget set to %s %s.", money.Format(amount, currency), per)
-		return notice + budgetWarnings(&b, row), budgetedit.Set(r.Context(), p, b)
+		return notice + budgetWarnings(&b, row), budgetedit.Change(r.Context(), p, b, old)
 	}
 	length, err := time.ParseDuration(field("for"))
 	switch {
@@ -127,7 +129,7 @@ func budgetWarnings(b *kind.QuotaBody, row budgetindex.Row) (text string) {
 		counters = append(counters, row.Budgets[i].Proto())
 	}
 	m := limits.MoneyMeter(b.Meter)
-	for _, warning := range append(limits.EndedRaises(counters.Find(b), m), limits.Restart(b, counters.Quotas())) {
+	for _, warning := range append(limits.KeptRaises(b, counters.Find(b), m), limits.Restart(b, counters.Quotas())) {
 		if warning != "" {
 			text += " " + sentence(warning)
 		}

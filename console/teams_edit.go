@@ -225,7 +225,7 @@ func (c budgetPages) planTeam(r *request, p *proposal) error {
 		p.Result["notice"] += " " + sentence(warning)
 	}
 	if budget.Set != nil {
-		if err := budgetedit.Set(r.Context(), p, *budget.Set); err != nil {
+		if err := budgetedit.Change(r.Context(), p, *budget.Set, budget.Counter); err != nil {
 			return err
 		}
 	}

@@ -169,7 +169,7 @@ func TestBudgetAdministration(t *testing.T) {
 	b.want(b.bot.token, "POST /reservations", reservation("c", "1", "USD"), 409)
 }
 
-func TestSetBudgetNamesWhatItDrops(t *testing.T) {
+func TestSetBudgetKeepsOmittedOptions(t *testing.T) {
 	lane.Integration(t)
 	b := newBudgetTest(t)
 	put := "PUT " + budgetsOf(b.bot.account)
@@ -177,9 +177,9 @@ func TestSetBudgetNamesWhatItDrops(t *testing.T) {
 		Account: b.bot.account, Meter: "cost_usd", Period: meterkind.Day, Limit: 9e9, Mode: meterkind.Notify, Thresholds: []uint16{80}, Each: new(uint64(1e9)),
 	})
 	b.want(b.admin.token, put, `{"limit": "5", "currency": "USD", "period": "week"}`, 200, "warnings.#=0")
-	b.want(b.admin.token, put, `{"limit": "5", "currency": "USD", "period": "day", "mode": "block", "thresholds": [90]}`, 200, "warnings.#=1",
-		"warnings.0=this also removes the limit of 1.00 USD for each account below, such as a workload's customers")
-	b.want(b.admin.token, put, `{"limit": "6", "currency": "USD", "period": "day"}`, 200, "warnings.#=1", "warnings.0=this also removes the alerts at 90%")
+	b.want(b.admin.token, put, `{"limit": "6", "currency": "USD", "period": "day"}`, 200, "budget.limit=6.00", "budget.mode=notify", "budget.thresholds.0=80")
+	b.want(b.admin.token, put, `{"limit": "5", "currency": "USD", "period": "day", "mode": "block", "thresholds": [90]}`, 200,
+		"budget.mode=block", "budget.thresholds.#=1", "budget.thresholds.0=90")
 }
 
 func TestTokenReservations(t *testing.T) {

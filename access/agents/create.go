@@ -17,6 +17,7 @@ import (
 	"github.com/creto-systems/creto/access/change"
 	"github.com/creto-systems/creto/access/names"
 	"github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/meter/limits"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -264,17 +265,19 @@ func (m *Manager) checkUnchanged(ctx context.Context, p *Profile, spec Spec, iss
 	return nil
 }
 
-// SameQuota reports whether a counter is that of the account's own quota q.
-func SameQuota(c *cretov1.Counter, q kind.QuotaBody) bool {
-	period, last, _ := kind.ParseSpan(c.GetPeriod())
-	return !c.GetFromAbove() && c.GetMeter() == q.Meter && period == q.Period && last == q.Last &&
-		c.GetLimitSet() == q.Limit && c.GetMode() == q.Mode.String()
+// keepQuota returns q with the options of the account's own counter for it, which can be nil.
+func keepQuota(have limits.Counters, q kind.QuotaBody) (next kind.QuotaBody, old *cretov1.Counter, differs bool) {
+	if old = have.Find(&q); old.GetFromAbove() {
+		old = nil
+	}
+	next = limits.KeepOptions(q, old)
+	return next, old, old == nil || next.Limit != old.GetLimitSet() || next.Mode.String() != old.GetMode() || next.Period.Span(next.Last) != old.GetPeriod()
 }
 
-// ensureAccount creates an agent's account unless it exists, and sets each quota unless the account
-// already has it with the same limit and mode.
+// ensureAccount creates an agent's account unless it exists, and sets each quota that differs. An
+// existing quota keeps its other options and its raises.
 func (m *Manager) ensureAccount(ctx context.Context, to change.Submitter, p *Profile, parent nhi.ID, exists bool, quotas []kind.QuotaBody) (err error) {
-	var have []*cretov1.Counter
+	var have limits.Counters
 	if exists {
 		if have, err = m.Quotas(ctx, p.Account); err != nil {
 			return fmt.Errorf("read quotas: %w", err)
@@ -289,12 +292,18 @@ func (m *Manager) ensureAccount(ctx context.Context, to change.Submitter, p *Pro
 		}
 	}
 	for _, q := range quotas {
-		if slices.ContainsFunc(have, func(c *cretov1.Counter) bool { return SameQuota(c, q) }) {
+		q.Account = p.Account
+		q, old, differs := keepQuota(have, q)
+		if !differs {
 			continue
 		}
-		q.Account = p.Account
 		if err := change.Submit(ctx, to, kind.Set, p.Account, &q); err != nil {
 			return fmt.Errorf("set quota: %w", err)
+		}
+		for _, raise := range limits.Raises(&q, old) {
+			if err := change.Submit(ctx, to, kind.Raise, p.Account, raise); err != nil {
+				return fmt.Errorf("the quota is set, but its temporary raise has ended: %w", err)
+			}
 		}
 	}
 	return nil

@@ -41,10 +41,7 @@ func (m *Manager) checkRegistrarQuotas(ctx context.Context, p *Profile, quotas [
 		return err
 	}
 	for _, q := range quotas {
-		if slices.ContainsFunc(have, func(c *cretov1.Counter) bool {
-			period, _, _ := kind.ParseSpan(c.GetPeriod())
-			return !c.GetFromAbove() && c.GetMeter() == q.Meter && period == q.Period && !SameQuota(c, q)
-		}) {
+		if _, old, differs := keepQuota(have, q); old != nil && differs {
 			return fmt.Errorf("agent %q takes over an account that has another limit for %s, and a registrar cannot change an existing "+
 				"budget or quota; omit that limit to keep the account's, choose another name, or ask a tenant admin", p.Name, q.Meter)
 		}

@@ -3,6 +3,7 @@ package budgetedit
 
 import (
 	"context"
+	"fmt"
 
 	"github.com/creto-systems/creto/access/change"
 	"github.com/creto-systems/creto/meter"
@@ -36,25 +37,21 @@ func Remove(ctx context.Context, to change.Submitter, account nhi.ID, currency, 
 	return Set(ctx, to, b)
 }
 
-// SetThresholds changes only the thresholds of an account's budget. That ends its raises, so it
-// repeats them.
+// SetThresholds changes only the thresholds of an account's budget.
 func SetThresholds(ctx context.Context, to change.Submitter, c *meter.Counter, thresholds []uint16) error {
 	b := budgets.WithLimit(c, c.Quota.Limit)
 	b.Thresholds = thresholds
+	return Change(ctx, to, b, c.Proto())
+}
+
+// Change is Set that keeps the temporary raises of the old counter, which can be nil.
+func Change(ctx context.Context, to change.Submitter, b kind.QuotaBody, old *cretov1.Counter) error {
 	if err := Set(ctx, to, b); err != nil {
 		return err
 	}
-	return RepeatRaises(ctx, to, c.Proto())
-}
-
-// RepeatRaises submits a counter's temporary raises again, because setting its quota has ended them.
-// c can be nil.
-func RepeatRaises(ctx context.Context, to change.Submitter, c *cretov1.Counter) error {
-	for _, r := range c.GetRaises() {
-		q := limits.QuotaOf(c)
-		b := kind.RaiseBody{Account: q.Account, Meter: q.Meter, Period: q.Period, By: r.GetBy(), Until: r.GetUntilNs(), Reason: r.GetReason()}
-		if err := change.Submit(ctx, to, kind.Raise, b.Account, b); err != nil {
-			return err
+	for _, raise := range limits.Raises(&b, old) {
+		if err := Raise(ctx, to, raise); err != nil {
+			return fmt.Errorf("the limit is set, but its temporary raise has ended: %w", err)
 		}
 	}
 	return nil

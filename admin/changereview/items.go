@@ -16,6 +16,7 @@ type item struct {
 	agent    *newAgent
 	oldLimit *meterkind.QuotaBody
 	raised   uint64 // by the temporary raises that a new limit ends
+	repeats  bool   // a raise restores one that the request's new limit ends
 }
 
 // newAgent has the events that complete a new agent.

@@ -48,6 +48,9 @@ func (d *describer) sentence(it *item) string {
 		}
 		return it.action + ": " + cmp.Or(strings.Join(groups, "; "), "none")
 	case *meterkind.RaiseBody:
+		if it.repeats {
+			return it.action + " of " + d.name(b.Account) + " by " + d.quantity(b.By, b.Meter) + " again, until " + minuteText(b.Until)
+		}
 		return it.action + " of " + d.name(b.Account) + d.raise(b)
 	case *meterkind.ImportBody:
 		var amounts []string

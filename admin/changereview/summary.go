@@ -8,6 +8,7 @@ import (
 
 	"github.com/creto-systems/creto/access/change"
 	meterkind "github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/oversight/approvalapi"
 )
 
@@ -54,6 +55,7 @@ func (d *describer) groups(events []*event, compared int) (groups []group) {
 		for _, it := range limits {
 			d.compareLimit(it)
 		}
+		matchRaises(items)
 	}
 	positions := make(map[string]int)
 	for _, it := range items {
@@ -65,6 +67,26 @@ func (d *describer) groups(events []*event, compared int) (groups []group) {
 		groups[i] = append(groups[i], it)
 	}
 	return groups
+}
+
+// matchRaises finds the raises that only restore what an earlier limit of the request ends.
+func matchRaises(items []*item) {
+	type key struct {
+		account nhi.ID
+		meter   string
+		period  meterkind.Period
+	}
+	limits := make(map[key]*item)
+	for _, it := range items {
+		switch b := it.body.(type) {
+		case *meterkind.QuotaBody:
+			limits[key{b.Account, b.Meter, b.Period}] = it
+		case *meterkind.RaiseBody:
+			if limit := limits[key{b.Account, b.Meter, b.Period}]; limit != nil && limit.raised >= b.By {
+				limit.raised, it.repeats = limit.raised-b.By, true
+			}
+		}
+	}
 }
 
 func (d *describer) compareLimit(it *item) {

@@ -9,6 +9,7 @@ import (
 	"github.com/creto-systems/creto/meter/limits"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/oversight/policy"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
 
@@ -35,12 +36,13 @@ type BudgetEdit struct {
 	KeepOptions bool
 }
 
-// BudgetPlan has the quotas to submit with [budgets.Set], in this order, so that the team never lacks a
+// BudgetPlan has the quotas to submit with budgetedit.Change, in this order, so that the team never lacks a
 // limit. Either can be nil.
 type BudgetPlan struct {
 	Set, Remove *meter.QuotaBody
 	Changes     *meter.QuotaBody // the stored budget that Set overwrites, or nil
-	Warnings    []string         // Set ends a raise, or does not count what the team has spent
+	Counter     *cretov1.Counter // that of Changes, whose raises stay
+	Warnings    []string         // Set does not count what the team has spent
 }
 
 // Plan compares the edit with the result of ReadBudgets.
@@ -59,7 +61,7 @@ func (e BudgetEdit) Plan(counters limits.Counters) (p BudgetPlan) {
 		if have == nil || !reflect.DeepEqual(*have, want) {
 			p.Set = &want
 			p.Changes = have
-			p.Warnings = limits.EndedRaises(counters.Find(&want), limits.MoneyMeter(want.Meter))
+			p.Counter = counters.Find(&want)
 			if restart := limits.Restart(&want, stored); restart != "" {
 				p.Warnings = append(p.Warnings, restart)
 			}

@@ -1,6 +1,7 @@
 package billing
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -62,6 +63,7 @@ func stripeDo(ctx context.Context, env *cmdenv.Env, name string, bodies ...strip
 
 func newStripeSetCmd(env *cmdenv.Env) *cobra.Command {
 	var meters, features []string
+	var edit cmdenv.Edit
 	c := &cobra.Command{
 		Use: "set", Short: "Map meters and entitlements to Stripe",
 		Long: `Configure the Stripe integration. --meter METER=EVENT sends a meter's usage to the Stripe Billing
@@ -73,12 +75,13 @@ a way that changes its value.
 key. LIMIT is a number or "unlimited". If several features cover one meter and period, the highest
 limit applies. A customer with none of them gets a limit of zero.
 
-Each run replaces the configuration: omitted meters are no longer sent, but existing quotas remain.
+Other meters and features stay until you pass --remove. Removing a feature leaves the quotas that it set.
 
 Signed by the tenant's authority or a tenant admin (--as), or under a delegation that allows
 stripe.set on the root account.`,
-		Example: "  creto stripe set --meter llm_tokens_input=input_tokens --feature pro=llm_tokens_input/month/5000000",
-		Args:    cmdenv.NoArgs,
+		Example: "  creto stripe set --meter llm_tokens_input=input_tokens --feature pro=llm_tokens_input/month/5000000\n" +
+			"  creto stripe set --meter prompt_tokens=input_tokens --remove meter=llm_tokens_input",
+		Args: cmdenv.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			var b kind.StripeSetBody
 			for _, m := range meters {
@@ -95,8 +98,17 @@ stripe.set on the root account.`,
 				}
 				b.Features = append(b.Features, f)
 			}
-			b.Sort()
-			if err := stripeDo(c.Context(), env, kind.StripeSet, b); err != nil {
+			if err := signing.Act(c.Context(), env, signing.ByAuthority, func(ctx context.Context, w *signing.Actor) error {
+				body, err := keepStripeMapping(ctx, w, &edit, b)
+				if err != nil {
+					return err
+				}
+				r, err := w.Do(ctx, kind.StripeSet, body, creto.WithAccount(w.Tenant()))
+				if err != nil {
+					return err
+				}
+				return env.PrintObject(signing.SubmittedOf(r))
+			}); err != nil {
 				return err
 			}
 			warnStripeMeters(c.Context(), env, &b)
@@ -105,7 +117,46 @@ stripe.set on the root account.`,
 	}
 	c.Flags().StringArrayVar(&meters, "meter", nil, "meter to send, as METER=EVENT (repeatable)")
 	c.Flags().StringArrayVar(&features, "feature", nil, "quota for a Stripe feature, as KEY=METER/PERIOD/LIMIT (repeatable)")
+	edit.AddFlag(c, "meter=METER", "feature=KEY")
 	return c
+}
+
+// keepStripeMapping returns the body with the given meters and features, and the stored ones that stay.
+func keepStripeMapping(ctx context.Context, w *signing.Actor, edit *cmdenv.Edit, b kind.StripeSetBody) ([]byte, error) {
+	tenant := w.Tenant()
+	r, err := cretov1.NewStripeServiceClient(w.Client).GetStripe(ctx, &cretov1.GetStripeRequest{Tenant: tenant[:]})
+	if err != nil {
+		return nil, fmt.Errorf("read the current mapping: %w", err)
+	}
+	given := b.Meters
+	meters := cmdenv.Map(r.GetMeters(), func(m *cretov1.StripeMeter) kind.StripeMeter {
+		return kind.StripeMeter{Meter: m.GetMeter(), Event: m.GetEventName()}
+	})
+	features := cmdenv.Map(r.GetFeatures(), func(f *cretov1.StripeFeature) kind.StripeFeature {
+		period, _, _ := kind.ParseSpan(f.GetPeriod()) // Encode refuses an unknown one
+		return kind.StripeFeature{Key: f.GetLookupKey(), Meter: f.GetMeter(), Period: period, Limit: f.GetLimit()}
+	})
+	if err := cmp.Or(
+		cmdenv.KeepItems(edit, "meter", &b.Meters, meters, func(m kind.StripeMeter) string { return m.Meter }),
+		cmdenv.KeepItems(edit, "feature", &b.Features, features, func(f kind.StripeFeature) string { return f.Key + "=" + f.Meter + "/" + f.Period.String() }),
+	); err != nil {
+		return nil, err
+	}
+	// A meter that was meant to replace another would bill the same usage twice.
+	for _, m := range given {
+		for _, other := range b.Meters {
+			if other.Event == m.Event && !slices.Contains(meters, m) && !slices.Contains(given, other) {
+				return nil, exit.UsageError(fmt.Errorf("meter %s is already sent as %s", other.Meter, m.Event),
+					"to replace it, add --remove meter="+other.Meter, fmt.Sprintf("to send both, add --meter %s=%s", other.Meter, m.Event))
+			}
+		}
+	}
+	b.Sort()
+	body, err := b.Encode()
+	if err != nil {
+		return nil, exit.UsageError(err)
+	}
+	return body, nil
 }
 
 // warnStripeMeters warns about sent meters that probably do not do what the mapping intends. A caller

@@ -21,6 +21,7 @@ import (
 	"github.com/creto-systems/creto/cli/signing"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/price"
+	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
@@ -116,10 +117,12 @@ func NewPlanCmd(env *cmdenv.Env) *cobra.Command {
 func newPlanSetCmd(env *cmdenv.Env) *cobra.Command {
 	var b kind.PlanBody
 	var fees, included []string
+	var edit cmdenv.Edit
 	var book string
 	c := &cobra.Command{
 		Use: "set NAME", Short: "Create or update a plan",
 		Long: `Create a plan or a new version of one. Subscriptions keep their version until you change them.
+The new version keeps the settings, fees and included usage that you neither give nor --remove.
 
 A fee is NAME=AMOUNT in the plan's currency (49.00 or 49). Add :once for a one-time fee, or :arrears
 to bill it at the end of the period.
@@ -130,25 +133,25 @@ integers: minor units such as cents, and quantities at the meter's scale.
 
 Signed by the tenant's authority or a tenant admin (--as), or under a delegation that allows
 plan.set on the root account.`,
-		Example: "  creto plan set pro --currency EUR --fee base=49.00 --fee setup=100:once --included tool_calls=1000 --book prices.yaml",
-		Args:    cmdenv.ExactArgs("NAME"),
+		Example: "  creto plan set pro --currency EUR --fee base=49.00 --fee setup=100:once --included tool_calls=1000 --book prices.yaml\n" +
+			"  creto plan set pro --fee base=59.00 --remove fee=setup",
+		Args: cmdenv.ExactArgs("NAME"),
 		RunE: func(c *cobra.Command, args []string) error {
-			b.Name, b.Version = args[0], 1
-			for _, f := range fees {
-				fee, err := parseFee(f, b.Currency)
-				if err != nil {
-					return err
-				}
-				b.Fees = append(b.Fees, fee)
-			}
-			if err := b.Check(); err != nil {
-				return exit.UsageError(err)
-			}
+			b.Name = args[0]
 			return signing.Act(c.Context(), env, signing.ByAuthority, func(ctx context.Context, w *signing.Actor) error {
 				tenant := w.Tenant()
 				r, err := cretov1.NewCustomerServiceClient(w.Client).GetPlan(ctx, &cretov1.GetPlanRequest{Tenant: tenant[:], Name: b.Name})
 				if err != nil && status.Code(err) != codes.NotFound {
 					return err
+				}
+				old := r.GetPlan()
+				cmdenv.Keep(&edit, "currency", &b.Currency, old.GetCurrency())
+				for _, f := range fees {
+					fee, err := parseFee(f, b.Currency)
+					if err != nil {
+						return err
+					}
+					b.Fees = append(b.Fees, fee)
 				}
 				if b.Included, err = parseIncluded(ctx, env, w, included); err != nil {
 					return err
@@ -158,7 +161,9 @@ plan.set on the root account.`,
 						return err
 					}
 				}
-				b.Version = r.GetPlan().GetVersion() + 1
+				if err := keepPlan(&edit, &b, old); err != nil {
+					return err
+				}
 				body, err := b.Encode()
 				if err != nil {
 					return exit.UsageError(err)
@@ -177,7 +182,35 @@ plan.set on the root account.`,
 	f.StringArrayVar(&fees, "fee", nil, "fee as NAME=AMOUNT[:once][:arrears], such as base=49.00 (repeatable)")
 	f.StringArrayVar(&included, "included", nil, "usage included per period as METER=N, in the meter's unit, or METER=unlimited (repeatable)")
 	f.StringVar(&book, "book", "", "price book: a file, a SHA-256, or a book ID, which selects the version now in force")
+	edit.AddFlag(c, "fee=NAME", "included=METER", "book")
 	return c
+}
+
+// keepPlan makes b the version after old, with what the command line omits. old can be nil.
+func keepPlan(edit *cmdenv.Edit, b *kind.PlanBody, old *cretov1.Plan) error {
+	b.Version = old.GetVersion() + 1
+	var book nhi.Digest
+	copy(book[:], old.GetBook())
+	cmdenv.Keep(edit, "book", &b.Book, book)
+	cmdenv.Keep(edit, "months", &b.Months, cmp.Or(uint8(old.GetMonths()), b.Months))
+	fees := cmdenv.Map(old.GetFees(), func(f *cretov1.Fee) kind.Fee {
+		return kind.Fee{Name: f.GetName(), Amount: f.GetAmount(), Once: f.GetOnce(), Arrears: f.GetArrears()}
+	})
+	included := cmdenv.Map(old.GetIncluded(), func(q *cretov1.Quantity) kind.Included {
+		return kind.Included{Meter: q.GetMeter(), Amount: q.GetN(), Unlimited: slices.Contains(old.GetUnlimited(), q.GetMeter())}
+	})
+	givenFees := len(b.Fees)
+	if err := cmp.Or(
+		cmdenv.KeepItems(edit, "fee", &b.Fees, fees, func(f kind.Fee) string { return f.Name }),
+		cmdenv.KeepItems(edit, "included", &b.Included, included, func(i kind.Included) string { return i.Meter }),
+	); err != nil {
+		return err
+	}
+	slices.SortFunc(b.Included, func(x, y kind.Included) int { return cmp.Compare(x.Meter, y.Meter) })
+	if len(b.Fees) > givenFees && b.Currency != old.GetCurrency() {
+		return exit.UsageError(fmt.Errorf("the fee %s is in %s, not in %s", b.Fees[0].Name, old.GetCurrency(), b.Currency), "give each fee in the new currency, or remove it with --remove fee=NAME")
+	}
+	return nil
 }
 
 // parseIncluded reads METER=N in the meters' units, and says what it has understood.
@@ -209,7 +242,6 @@ func parseIncluded(ctx context.Context, env *cmdenv.Env, w *signing.Actor, list 
 		env.Infof("included %s: %s %s, stored as %d at scale %d; set the plan again if the scale changes", name, units, cmp.Or(m.GetUnit(), "units"), n, m.GetScale())
 		out = append(out, kind.Included{Meter: name, Amount: n})
 	}
-	slices.SortFunc(out, func(x, y kind.Included) int { return cmp.Compare(x.Meter, y.Meter) })
 	return out, nil
 }
 

@@ -106,14 +106,15 @@ func newRetentionShowCmd(env *cmdenv.Env) *cobra.Command {
 	}
 }
 
-// parseClasses reads CLASS=DAYS.
+// parseClasses reads CLASS=DAYS. The days of CLASS=forever are 0.
 func parseClasses(args []string) ([]ledger.ClassDays, error) {
 	out := []ledger.ClassDays{}
 	for _, arg := range args {
 		name, days, ok := strings.Cut(arg, "=")
 		class, known := ledger.ParseRetentionClass(name)
 		n, err := strconv.ParseUint(days, 10, 32)
-		if !ok || !known || err != nil || n == 0 || n > ledger.MaxRetentionDays {
+		validDays := err == nil && n > 0 && n <= ledger.MaxRetentionDays
+		if !ok || !known || !validDays && days != "forever" {
 			return nil, exit.UsageError(fmt.Errorf("%q is not CLASS=DAYS", arg), "classes are usage, approvals, activity and arguments")
 		}
 		if slices.ContainsFunc(out, func(c ledger.ClassDays) bool { return c.Class == class }) {
@@ -121,18 +122,37 @@ func parseClasses(args []string) ([]ledger.ClassDays, error) {
 		}
 		out = append(out, ledger.ClassDays{Class: class, Days: n})
 	}
-	slices.SortFunc(out, func(a, b ledger.ClassDays) int { return cmp.Compare(a.Class, b.Class) })
 	return out, nil
+}
+
+// keepClasses returns the given classes and the stored ones that they omit, in order and without those
+// that have 0 days.
+func keepClasses(given []ledger.ClassDays, stored []*cretov1.RetentionClass, days func(*cretov1.RetentionClass) uint64) []ledger.ClassDays {
+	for _, k := range stored {
+		if class, _ := ledger.ParseRetentionClass(k.GetName()); !slices.ContainsFunc(given, func(c ledger.ClassDays) bool { return c.Class == class }) {
+			given = append(given, ledger.ClassDays{Class: class, Days: days(k)})
+		}
+	}
+	slices.SortFunc(given, func(a, b ledger.ClassDays) int { return cmp.Compare(a.Class, b.Class) })
+	return slices.DeleteFunc(given, func(c ledger.ClassDays) bool { return c.Days == 0 })
+}
+
+func readRetention(ctx context.Context, w *signing.Actor) (*cretov1.GetRetentionResponse, error) {
+	tenant := w.Tenant()
+	r, err := cretov1.NewRetentionServiceClient(w.Client).GetRetention(ctx, &cretov1.GetRetentionRequest{Tenant: tenant[:]})
+	if err != nil {
+		return nil, fmt.Errorf("read the current periods: %w", err)
+	}
+	return r, nil
 }
 
 func newRetentionSetCmd(env *cmdenv.Env) *cobra.Command {
 	var forever bool
 	c := &cobra.Command{
 		Use: "set CLASS=DAYS...", Short: "Set the tenant's retention periods",
-		Long: `Replace the retention periods of all classes. Omitted classes are kept forever; --forever keeps
-everything. Requires the tenant's authority key (--as), or an admin's login under the rule of two
-admins.`,
-		Example: "  creto retention set usage=400 approvals=3650 arguments=30 --as acme/authority.key\n  creto retention set --forever",
+		Long: `Set the retention periods of the given classes. CLASS=forever removes a period, and --forever removes
+all. Requires the tenant's authority key (--as), or an admin's login under the rule of two admins.`,
+		Example: "  creto retention set usage=400 approvals=3650 arguments=30 --as acme/authority.key\n  creto retention set usage=forever",
 		Args:    cobra.ArbitraryArgs,
 		RunE: func(c *cobra.Command, args []string) error {
 			if forever != (len(args) == 0) {
@@ -143,26 +163,16 @@ admins.`,
 				return err
 			}
 			return signing.DoBody(c.Context(), env, signing.ByAuthority, ledger.KindRetentionSet, func(w *signing.Actor) (interface{ Encode() ([]byte, error) }, error) {
-				if !forever {
-					warnOmittedClasses(c.Context(), env, w, classes)
+				if forever {
+					return &ledger.RetentionBody{Classes: classes}, nil
 				}
-				return &ledger.RetentionBody{Classes: classes}, nil
+				stored, err := readRetention(c.Context(), w)
+				return &ledger.RetentionBody{Classes: keepClasses(classes, stored.GetClasses(), (*cretov1.RetentionClass).GetDays)}, err
 			})
 		},
 	}
 	c.Flags().BoolVar(&forever, "forever", false, "keep everything")
 	return c
-}
-
-// warnOmittedClasses names the stored periods that a new setting removes.
-func warnOmittedClasses(ctx context.Context, env *cmdenv.Env, w *signing.Actor, classes []ledger.ClassDays) {
-	tenant := w.Tenant()
-	stored, _ := cretov1.NewRetentionServiceClient(w.Client).GetRetention(ctx, &cretov1.GetRetentionRequest{Tenant: tenant[:]}) // the signer need not have read access
-	for _, k := range stored.GetClasses() {
-		if k.GetDays() > 0 && !slices.ContainsFunc(classes, func(c ledger.ClassDays) bool { return c.Class.String() == k.GetName() }) {
-			env.Infof("warning: this removes the period %s=%d; list it to keep it", k.GetName(), k.GetDays())
-		}
-	}
 }
 
 func newRetentionTermsCmd(env *cmdenv.Env) *cobra.Command {
@@ -171,14 +181,15 @@ func newRetentionTermsCmd(env *cmdenv.Env) *cobra.Command {
 		Use: "terms [CLASS=DAYS...]", Short: "Set cluster-wide retention minimums and backup lifetimes",
 		Long: `Set the minimum retention in days for all tenants (defaults: usage 90, approvals 365, activity
 90), and how long Raft logs and backups are kept. The last two determine when an erasure is
-complete. Nodes enforce --log-days; the operator must delete backups within --backup-days.
+complete. Nodes enforce --log-days; the operator must delete backups within --backup-days. Settings
+that you omit stay as they are.
 
 Requires an admin key (--as or CRETO_ADMIN).`,
 		Example: "  creto retention terms usage=180 --log-days 7 --backup-days 35 --as admin/admin.key",
 		Args:    cobra.ArbitraryArgs,
 		RunE: func(c *cobra.Command, args []string) error {
-			if log == 0 || backup == 0 {
-				return exit.UsageError(fmt.Errorf("--log-days and --backup-days are required"), "for example, --log-days 7 --backup-days 35")
+			if len(args) == 0 && log == 0 && backup == 0 {
+				return exit.UsageError(fmt.Errorf("nothing to change"), "pass CLASS=DAYS, --log-days or --backup-days")
 			}
 			floors, err := parseClasses(args)
 			if err != nil {
@@ -187,8 +198,20 @@ Requires an admin key (--as or CRETO_ADMIN).`,
 			if slices.ContainsFunc(floors, func(c ledger.ClassDays) bool { return c.Class == ledger.RetainArguments }) {
 				return exit.UsageError(fmt.Errorf("class %s has no minimum", ledger.RetainArguments), "a tenant can erase arguments at any time; only a legal hold prevents that")
 			}
-			return signing.DoBody(c.Context(), env, signing.ByAdmin, ledger.KindRetentionTerms, func(*signing.Actor) (interface{ Encode() ([]byte, error) }, error) {
-				return &ledger.TermsBody{Floors: floors, LogDays: log, BackupDays: backup}, nil
+			if slices.ContainsFunc(floors, func(c ledger.ClassDays) bool { return c.Days == 0 }) {
+				return exit.UsageError(fmt.Errorf("a minimum must be a number of days, not forever"))
+			}
+			return signing.DoBody(c.Context(), env, signing.ByAdmin, ledger.KindRetentionTerms, func(w *signing.Actor) (interface{ Encode() ([]byte, error) }, error) {
+				stored, err := readRetention(c.Context(), w)
+				b := &ledger.TermsBody{Floors: keepClasses(floors, stored.GetClasses(), (*cretov1.RetentionClass).GetFloorDays)}
+				b.LogDays, b.BackupDays = stored.GetLogDays(), stored.GetBackupDays()
+				if c.Flags().Changed("log-days") {
+					b.LogDays = log
+				}
+				if c.Flags().Changed("backup-days") {
+					b.BackupDays = backup
+				}
+				return b, err
 			})
 		},
 	}

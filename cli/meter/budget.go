@@ -1,6 +1,7 @@
 package meter
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -73,7 +74,7 @@ Sign as the tenant authority or a tenant admin (--as), or use a delegation that 
 on the account.`,
 		Example: `  creto budget set bot 5USD/day
   creto budget set research 2000EUR/month --threshold 80 --each 100EUR
-  creto budget set research 3000EUR/month --keep
+  creto budget set research 3000EUR/month --remove each
   creto budget set refunds/customer:acme 20USD/month
   creto budget set / 500USD/7d --mode notify --threshold 100`,
 		Args: accountAndAmount("AMOUNT/PERIOD"),
@@ -96,9 +97,6 @@ on the account.`,
 				return err
 			}
 			b.Account = account.ID
-			if err := o.check(&b); err != nil {
-				return err
-			}
 			return signing.Act(c.Context(), env, signing.ByAuthority, func(ctx context.Context, w *signing.Actor) error {
 				if err := cmdenv.CheckBudget(ctx, env, w.Client, w.Tenant(), b.Meter); err != nil {
 					return err
@@ -117,14 +115,15 @@ on the account.`,
 	return c
 }
 
-// recorder is a change.Submitter that commits an event at once and keeps its result.
+// recorder is a change.Submitter that commits events at once and keeps the first and the last result.
 type recorder struct {
-	actor  *signing.Actor
-	result *creto.Result
+	actor         *signing.Actor
+	first, result *creto.Result
 }
 
 func (r *recorder) Submit(ctx context.Context, e change.Event) (err error) {
 	r.result, err = r.actor.Do(ctx, e.Kind, e.Body, creto.WithAccount(e.Account))
+	r.first = cmp.Or(r.first, r.result)
 	return err
 }
 
@@ -328,8 +327,8 @@ func findBudget(ctx context.Context, cl *creto.Client, tenant, account nhi.ID, n
 func newBudgetRaiseCmd(env *cmdenv.Env) *cobra.Command {
 	c := inMoney(env, newQuotaRaiseCmd(env))
 	c.Short = "Raise a budget temporarily"
-	c.Long = `Raise a budget temporarily. The raise ends after --for, or when the budget is set again. You can
-omit PERIOD if the account has only one budget in the currency.
+	c.Long = `Raise a budget temporarily. The raise ends after --for, or with "creto budget set --remove raises".
+You can omit PERIOD if the account has only one budget in the currency.
 
 Sign as the tenant authority or a tenant admin (--as), or use a delegation that allows quota.set
 or quota.raise on the account. Without that permission, use "creto budget request".`

@@ -1,6 +1,7 @@
 package meter
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,6 +15,7 @@ import (
 	"github.com/creto-systems/creto/cli/cmdenv"
 	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/cli/signing"
+	"github.com/creto-systems/creto/meter/catalog"
 	"github.com/creto-systems/creto/meter/kind"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
@@ -119,11 +121,13 @@ func newMeterDefineCmd(env *cmdenv.Env) *cobra.Command {
 		filters               []string
 	}
 	var b kind.MeterBody
+	var edit cmdenv.Edit
 	c := &cobra.Command{
 		Use: "define NAME", Short: "Create or update a meter definition",
 		Long: `Create or update a meter definition. Earlier events keep their earlier definition. A custom
 meter overrides a standard meter of the same name. --scale is the number of decimal places: with
-3, the API's quantity 1500 means 1.5 units.
+3, the API's quantity 1500 means 1.5 units. An existing meter keeps the settings that you neither
+give nor --remove. So does a standard meter, unless you give it another unit.
 
 A meter aggregates the events of --kind that match every --filter. --property selects the
 quantity to aggregate or, for unique_count, the dimension whose distinct values are counted. For
@@ -139,7 +143,7 @@ meter.define on the root account.`,
 		Example: "  creto meter define gpu_hours --unit h --scale 2 --group-by model\n  creto meter define users --unit user --aggregation unique_count --property user\n  creto meter define prompt_tokens --unit token --kind prompt --property tokens\n  creto meter define seats --unit seat --aggregation unique_count --kind seat --property userId --recurring",
 		Args:    cmdenv.ExactArgs("NAME"),
 		RunE: func(c *cobra.Command, args []string) error {
-			b.Name, b.Version = args[0], 1
+			b.Name = args[0]
 			var ok bool
 			if b.Aggregation, ok = kind.ParseAggregation(o.aggregation); !ok {
 				return exit.UsageError(fmt.Errorf("invalid --aggregation %q: use one of %s", o.aggregation, strings.Join(aggregations(), ", ")))
@@ -151,21 +155,17 @@ meter.define on the root account.`,
 			if b.Filters, err = parseFilters(o.filters); err != nil {
 				return err
 			}
-			if err := b.Normalize(); err != nil {
-				return exit.UsageError(err)
-			}
-			if err := b.Check(); err != nil {
-				if bad, ok := errors.AsType[*kind.InvalidError](err); ok && bad.Field == "property" && b.Property != "" && b.Kind == "" {
-					return exit.UsageError(err, "to read a property of events sent over HTTP, set --kind to their event type")
-				}
+			if err := kind.CheckMeter(b.Name); err != nil {
 				return exit.UsageError(err)
 			}
 			return signing.Act(c.Context(), env, signing.ByAuthority, func(ctx context.Context, w *signing.Actor) error {
-				v, err := meterVersion(ctx, w, b.Name)
+				old, err := currentMeter(ctx, w, b.Name)
 				if err != nil {
 					return err
 				}
-				b.Version = v + 1
+				if err := keepMeter(&edit, &b, old); err != nil {
+					return err
+				}
 				body, err := b.Encode()
 				if err != nil {
 					return exit.UsageError(err)
@@ -193,7 +193,47 @@ meter.define on the root account.`,
 	f.StringVar(&o.rounding, "rounding", "", "round each amount to --scale: "+strings.Join(roundings(), ", ")+" (default: refuse extra decimal places)")
 	cmdenv.OneOf(c, "aggregation", aggregations()...)
 	cmdenv.OneOf(c, "rounding", roundings()...)
+	edit.AddFlag(c, "filter=DIMENSION", "group-by=DIMENSION", "kind", "property", "description", "recurring", "negative", "event-time", "rounding")
 	return c
+}
+
+// keepMeter makes b the version after current, with what the command line omits, and validates it.
+func keepMeter(e *cmdenv.Edit, b *kind.MeterBody, current *cretov1.Meter) error {
+	b.Version = current.GetVersion() + 1
+	var old kind.MeterBody
+	var hints []string
+	reusesStandardName := current.GetStandard() && b.Unit != "" && b.Unit != current.GetUnit() // for another quantity
+	if current != nil && !current.GetRetired() && !reusesStandardName {
+		old, hints = catalog.MeterFrom(current), []string{"if a current setting is in the way, drop it with --remove"}
+		cmdenv.Keep(e, "aggregation", &b.Aggregation, old.Aggregation)
+	}
+	cmdenv.Keep(e, "unit", &b.Unit, old.Unit)
+	cmdenv.Keep(e, "scale", &b.Scale, old.Scale)
+	cmdenv.Keep(e, "kind", &b.Kind, old.Kind)
+	cmdenv.Keep(e, "property", &b.Property, old.Property)
+	cmdenv.Keep(e, "description", &b.Description, old.Description)
+	cmdenv.Keep(e, "recurring", &b.Recurring, old.Recurring)
+	cmdenv.Keep(e, "negative", &b.Negative, old.Negative)
+	cmdenv.Keep(e, "event-time", &b.EventTime, old.EventTime)
+	cmdenv.Keep(e, "rounding", &b.Rounding, old.Rounding)
+	if err := cmp.Or(
+		cmdenv.KeepItems(e, "filter", &b.Filters, old.Filters, func(f kind.Filter) string { return f.Dimension }),
+		cmdenv.KeepItems(e, "group-by", &b.GroupBy, old.GroupBy, func(dimension string) string { return dimension }),
+	); err != nil {
+		return err
+	}
+	slices.SortFunc(b.Filters, func(x, y kind.Filter) int { return strings.Compare(x.Dimension, y.Dimension) })
+	err := b.Normalize()
+	if err == nil {
+		err = b.Check()
+	}
+	if bad, ok := errors.AsType[*kind.InvalidError](err); ok && bad.Field == "property" && b.Property != "" && b.Kind == "" {
+		hints = []string{"to read a property of events sent over HTTP, set --kind to their event type"}
+	}
+	if err != nil {
+		return exit.UsageError(err, hints...)
+	}
+	return nil
 }
 
 func roundings() []string { return cmdenv.Map(kind.Roundings(), kind.Rounding.String) }
@@ -202,14 +242,14 @@ func aggregations() []string {
 	return cmdenv.Map(kind.Aggregations(), kind.Aggregation.String)
 }
 
-// meterVersion returns the version of the tenant's last definition of a meter, 0 if there is none.
-func meterVersion(ctx context.Context, w *signing.Actor, name string) (uint32, error) {
+// currentMeter returns a meter's last definition, or nil.
+func currentMeter(ctx context.Context, w *signing.Actor, name string) (*cretov1.Meter, error) {
 	tenant := w.Tenant()
 	r, err := cretov1.NewCatalogServiceClient(w.Client).GetMeter(ctx, &cretov1.GetMeterRequest{Tenant: tenant[:], Name: name})
 	if status.Code(err) == codes.NotFound {
-		return 0, nil
+		return nil, nil
 	}
-	return r.GetMeter().GetVersion(), err
+	return r.GetMeter(), err
 }
 
 func newMeterRetireCmd(env *cmdenv.Env) *cobra.Command {
@@ -224,14 +264,14 @@ under the name.`,
 				return exit.UsageError(err)
 			}
 			return signing.Act(c.Context(), env, signing.ByAuthority, func(ctx context.Context, w *signing.Actor) error {
-				v, err := meterVersion(ctx, w, args[0])
+				current, err := currentMeter(ctx, w, args[0])
 				if err != nil {
 					return err
 				}
-				if v == 0 {
+				if current.GetVersion() == 0 {
 					return &exit.Failure{Code: exit.NotFound, Err: fmt.Errorf("no custom meter is named %s", args[0]), Hints: []string{"see: creto meter list"}}
 				}
-				body, err := kind.RetireBody{Name: args[0], Version: v}.Encode()
+				body, err := kind.RetireBody{Name: args[0], Version: current.GetVersion()}.Encode()
 				if err != nil {
 					return exit.UsageError(err)
 				}
@@ -245,7 +285,7 @@ under the name.`,
 	}
 }
 
-// parseFilters reads --filter DIMENSION=VALUE,…, in the order that definitions have.
+// parseFilters reads --filter DIMENSION=VALUE,….
 func parseFilters(texts []string) ([]kind.Filter, error) {
 	var out []kind.Filter
 	for _, f := range texts {
@@ -257,7 +297,6 @@ func parseFilters(texts []string) ([]kind.Filter, error) {
 		slices.Sort(list)
 		out = append(out, kind.Filter{Dimension: dim, Values: list})
 	}
-	slices.SortFunc(out, func(x, y kind.Filter) int { return strings.Compare(x.Dimension, y.Dimension) })
 	return out, nil
 }
 

@@ -3,7 +3,6 @@ package meter
 import (
 	"cmp"
 	"context"
-	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -130,7 +129,7 @@ every direct subaccount that has no quota; --each 0 blocks those subaccounts.
 Sign as the tenant authority or a tenant admin (--as), or use a delegation that allows quota.set
 on the account.` + amountHelp,
 		Example: `  creto quota set bot tokens 1_000_000 --period month --threshold 80 --threshold 100
-  creto quota set bot tokens 2_000_000 --keep
+  creto quota set bot tokens 2_000_000 --remove threshold=80
   creto quota set bot gpu_seconds 3600s --period day
   creto quota set search tokens 50_000 --period 24h --each 5_000
   creto quota set search/ranking calls 3_600 --period hour --mode throttle --burst 20
@@ -150,7 +149,7 @@ on the account.` + amountHelp,
 			if b.Period, b.Last, err = parsePeriod("--period", period); err != nil {
 				return err
 			}
-			if o.keep && !c.Flags().Changed("period") {
+			if !c.Flags().Changed("period") {
 				b.Period = 0
 			}
 			err = o.parse(&b, func(flag, text string, to *uint64) error {
@@ -161,16 +160,8 @@ on the account.` + amountHelp,
 			if err != nil {
 				return err
 			}
-			if !slices.ContainsFunc(amounts, inUnit) {
-				if err := o.check(&b); err != nil {
-					return err
-				}
-			}
 			return signing.Act(c.Context(), env, signing.ByAuthority, func(ctx context.Context, w *signing.Actor) error {
 				if err := resolveAmounts(ctx, w.Client, w.Tenant(), b.Meter, amounts...); err != nil {
-					return err
-				}
-				if err := o.check(&b); err != nil {
 					return err
 				}
 				m, unreadable := limits.ReadMeter(ctx, w.Client, w.Tenant(), b.Meter)
@@ -189,7 +180,7 @@ on the account.` + amountHelp,
 			})
 		},
 	}
-	c.Flags().StringVar(&period, "period", "month", "hour, day, week, month, total, or a rolling window such as 24h or 7d; with --keep, the default is that of the existing quota")
+	c.Flags().StringVar(&period, "period", "month", "hour, day, week, month, total, or a rolling window such as 24h or 7d")
 	cmdenv.OneOf(c, "period", cmdenv.Periods...)
 	o.addFlags(c)
 	return c

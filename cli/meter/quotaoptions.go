@@ -10,6 +10,8 @@ import (
 	"github.com/creto-systems/creto/cli/cmdenv"
 	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/meter/limits"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
 // quotaOptions are the flags that "quota set" and "budget set" share.
@@ -17,14 +19,12 @@ type quotaOptions struct {
 	mode, until, each, burst, carry, carryLeast, beyond, reason string
 	anchor                                                      uint8
 	thresholds                                                  []uint
-	keep                                                        bool
-	changed                                                     func(flag string) bool
+	edit                                                        cmdenv.Edit
 }
 
 func (o *quotaOptions) addFlags(c *cobra.Command) {
 	f := c.Flags()
-	o.changed = f.Changed
-	f.BoolVar(&o.keep, "keep", false, "keep the options that you do not give, and the temporary raises")
+	o.edit.AddFlag(c, "threshold=PERCENT", "each", "anchor", "until", "burst", "carry", "carry-least", "beyond", "raises")
 	f.StringVar(&o.mode, "mode", "block", "block, overage, notify, observe or throttle")
 	cmdenv.OneOf(c, "mode", "block", "overage", "notify", "observe", "throttle")
 	f.Uint8Var(&o.anchor, "anchor", 0, "day of the month on which a monthly period starts (default 1)")
@@ -38,17 +38,39 @@ func (o *quotaOptions) addFlags(c *cobra.Command) {
 	f.StringVar(&o.beyond, "beyond", "", "amount that each lease holder may overspend while the cluster is unreachable (default: none)")
 }
 
-// given returns the fields of the quota that the command line states.
-func (o *quotaOptions) given() (fields []string) {
-	for flag, field := range map[string]string{
-		"mode": "Mode", "anchor": "Anchor", "threshold": "Thresholds", "until": "Until", "each": "Each", "burst": "Burst",
-		"carry": "Carry.Max", "carry-least": "Carry.Min", "beyond": "Beyond",
-	} {
-		if o.changed(flag) {
-			fields = append(fields, field)
-		}
+// keep completes b with the options of its current counter, which can be nil, and validates it.
+func (o *quotaOptions) keep(b *kind.QuotaBody, old *cretov1.Counter) error {
+	e, stored := &o.edit, kind.QuotaBody{}
+	if old != nil {
+		stored = limits.QuotaOf(old)
+		cmdenv.Keep(e, "mode", &b.Mode, stored.Mode)
 	}
-	return fields
+	if b.Mode == stored.Mode { // each belongs to one mode
+		cmdenv.Keep(e, "until", &b.Until, stored.Until)
+		cmdenv.Keep(e, "burst", &b.Burst, stored.Burst)
+	}
+	cmdenv.Keep(e, "anchor", &b.Anchor, stored.Anchor)
+	cmdenv.Keep(e, "each", &b.Each, stored.Each)
+	cmdenv.Keep(e, "beyond", &b.Beyond, stored.Beyond)
+	cmdenv.Keep(e, "carry", &b.Carry.Max, old.GetCarry())
+	if b.Carry.Max > 0 {
+		cmdenv.Keep(e, "carry-least", &b.Carry.Min, old.GetCarryLeast())
+	}
+	if *b.Carry == (kind.Carry{}) {
+		b.Carry = nil
+	}
+	if err := cmdenv.KeepItems(e, "threshold", &b.Thresholds, stored.Thresholds, func(t uint16) string { return fmt.Sprint(t) }); err != nil {
+		return err
+	}
+	slices.Sort(b.Thresholds)
+	switch err := b.Check(); {
+	case err == nil:
+		return nil
+	case old != nil:
+		return exit.UsageError(err, "if a current option is in the way, drop it with --remove")
+	default:
+		return exit.UsageError(err)
+	}
 }
 
 // parse copies the flags into b. amount parses each flag that is an amount.
@@ -65,7 +87,9 @@ func (o *quotaOptions) parse(b *kind.QuotaBody, amount func(flag, text string, t
 		flag, text string
 		to         *uint64
 	}{{"--each", o.each, b.Each}, {"--burst", o.burst, &b.Burst}, {"--carry", o.carry, &b.Carry.Max}, {"--carry-least", o.carryLeast, &b.Carry.Min}, {"--beyond", o.beyond, &b.Beyond}} {
-		if n.text == "" {
+		if n.text == "" && o.edit.Gives(n.flag[2:]) { // such as an unset shell variable
+			return exit.UsageError(fmt.Errorf("%s is empty", n.flag), "to remove the option, pass --remove "+n.flag[2:])
+		} else if n.text == "" {
 			continue
 		}
 		if err := amount(n.flag, n.text, n.to); err != nil {
@@ -78,7 +102,6 @@ func (o *quotaOptions) parse(b *kind.QuotaBody, amount func(flag, text string, t
 		}
 		b.Thresholds = append(b.Thresholds, uint16(t))
 	}
-	slices.Sort(b.Thresholds)
 	if o.until != "" {
 		t, err := time.Parse(time.RFC3339, o.until)
 		if err != nil {
@@ -87,20 +110,4 @@ func (o *quotaOptions) parse(b *kind.QuotaBody, amount func(flag, text string, t
 		b.Until = t.UnixNano()
 	}
 	return nil
-}
-
-// check validates a body from parse once its amounts are resolved, so that a usage error needs no
-// connection. With --keep, that depends on the stored quota.
-func (o *quotaOptions) check(b *kind.QuotaBody) error {
-	if o.keep {
-		return nil
-	}
-	return invalidAsUsage(checkQuota(b))
-}
-
-func checkQuota(b *kind.QuotaBody) error {
-	if b.Carry != nil && *b.Carry == (kind.Carry{}) {
-		b.Carry = nil
-	}
-	return b.Check()
 }

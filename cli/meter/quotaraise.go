@@ -131,8 +131,8 @@ func newQuotaRaiseCmd(env *cmdenv.Env) *cobra.Command {
 	var o raiseFlags
 	c := &cobra.Command{
 		Use: "raise QUOTA +N", Short: "Raise a quota temporarily",
-		Long: `Raise a quota temporarily. The raise ends after --for, or when the quota is set again. The
-quotas of parent accounts still apply.
+		Long: `Raise a quota temporarily. The raise ends after --for, or with "creto quota set --remove raises".
+The quotas of parent accounts still apply.
 
 Sign as the tenant authority or a tenant admin (--as), or use a delegation that allows quota.set
 or quota.raise on the account. Without that permission, use "creto quota request".` + quotaPathHelp + amountHelp,

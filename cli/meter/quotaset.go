@@ -3,6 +3,7 @@ package meter
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/creto-systems/creto/access/change"
@@ -13,18 +14,19 @@ import (
 	"github.com/creto-systems/creto/cli/signing"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/limits"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
 
 const setHelp = `
 
-Setting it again keeps the amount used, but replaces all its options and ends its raises; the command
-names what it removes. --keep changes only what you give.
+Setting it again changes only what you give. The amount used, the other options and temporary raises
+stay until you pass --remove. A limit of 0 also ends the raises.
 
 ACCOUNT can be WORKLOAD/customer:ID for a customer without usage. The command then creates its account.`
 
 // set submits the quota of "quota set" or "budget set", and leaves in b what it has submitted. A zero
-// period in b means that of the account's only quota for the meter.
+// period in b means that none was given.
 func (o *quotaOptions) set(ctx context.Context, env *cmdenv.Env, w *signing.Actor, account customeraccount.Account, b *kind.QuotaBody, m limits.Meter) (*creto.Result, error) {
 	var counters limits.Counters
 	var err error
@@ -34,29 +36,20 @@ func (o *quotaOptions) set(ctx context.Context, env *cmdenv.Env, w *signing.Acto
 		counters, err = limits.Read(ctx, w.Client, w.Tenant(), account.Parent, b.Meter)
 		counters = counters.Defaults()
 	}
-	if err != nil && o.keep { // otherwise a caller who cannot read the quota only gets no warnings
-		return nil, fmt.Errorf("read the quota to keep: %w", err)
+	if err != nil {
+		return nil, fmt.Errorf("read the current limit: %w", err)
 	}
 	if b.Period == 0 {
-		if b.Period, b.Last, err = onlyPeriod(counters); err != nil {
+		if b.Period, err = defaultPeriod(counters); err != nil {
 			return nil, err
 		}
 	}
-	edit, old := limits.Edit{Body: *b, Given: o.given()}, counters.Find(b)
-	var drops []string
-	if old != nil && o.keep {
-		*b = edit.Keep(limits.QuotaOf(old))
-	} else if old != nil && !old.GetFromAbove() {
-		drops = append(edit.Drops(limits.QuotaOf(old), m), limits.EndedRaises(old, m)...)
+	old := counters.Find(b)
+	if err := o.keep(b, old); err != nil {
+		return nil, err
 	}
-	if err := checkQuota(b); err != nil {
-		return nil, exit.UsageError(err, "if an option that --keep keeps is in the way, omit --keep and give all options")
-	}
-	for _, drop := range drops {
-		env.Infof("warning: %s", drop)
-	}
-	if len(drops) > 0 {
-		env.Infof("  hint: --keep changes only what you give")
+	if o.edit.Removes("raises") {
+		old = nil
 	}
 	if warning := limits.Restart(b, counters.Quotas()); warning != "" && account.Exists {
 		env.Settings.Warner(env.Err)(warning)
@@ -66,40 +59,26 @@ func (o *quotaOptions) set(ctx context.Context, env *cmdenv.Env, w *signing.Acto
 		if err := account.Create(ctx, change.SignedBy(w.Agent)); err != nil {
 			return err
 		}
-		if err := budgetedit.Set(ctx, &r, *b); err != nil || !o.keep {
-			return err
-		}
-		if err := budgetedit.RepeatRaises(ctx, change.SignedBy(w.Agent), old); err != nil {
-			return fmt.Errorf("the limit is set, but its temporary raise has ended: %w", err)
-		}
-		return nil
+		return budgetedit.Change(ctx, &r, *b, old)
 	})
 	if err != nil || env.Settings.Quiet {
-		return r.result, err
+		return r.first, err
 	}
 	if !account.Exists {
 		env.Infof("created the account %s", account.Name)
 	}
-	notes := limits.OtherDefaults(b, counters, m)
-	if o.keep {
-		notes = append(notes, limits.KeptRaises(old, m)...)
-	}
-	for _, note := range notes {
+	for _, note := range append(limits.OtherDefaults(b, counters, m), limits.KeptRaises(b, old, m)...) {
 		env.Infof("%s", note)
 	}
-	return r.result, nil
+	return r.first, nil
 }
 
-// onlyPeriod returns the period of the only counter, or a month if there is none.
-func onlyPeriod(counters limits.Counters) (kind.Period, uint8, error) {
-	switch quotas := counters.Quotas(); len(quotas) {
-	case 0:
-		return kind.Month, 0, nil
-	case 1:
-		return quotas[0].Period, quotas[0].Last, nil
-	default:
-		periods := cmdenv.Map(quotas, func(q kind.QuotaBody) string { return q.Period.Span(q.Last) })
-		return 0, 0, exit.UsageError(fmt.Errorf("the account has %d quotas for %s", len(quotas), quotas[0].Meter),
-			"choose one with --period: "+strings.Join(periods, ", "))
+// defaultPeriod returns a month, unless the caller could mean an existing quota with another period.
+func defaultPeriod(counters limits.Counters) (kind.Period, error) {
+	periods := cmdenv.Map(counters, (*cretov1.Counter).GetPeriod)
+	if len(periods) == 0 || slices.Contains(periods, kind.Month.String()) {
+		return kind.Month, nil
 	}
+	return 0, exit.UsageError(fmt.Errorf("--period is required, because the account has a quota for %s that is not monthly", counters[0].GetMeter()),
+		"to change that one, pass --period "+strings.Join(periods, " or ")+"; to add another, pass --period month")
 }

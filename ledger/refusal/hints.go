@@ -12,7 +12,7 @@ const killSwitchHint = "ask an administrator or approver, who can run `creto kil
 
 // storedHints rewords hints that are part of the replicated state and so cannot change at the source.
 var storedHints = strings.NewReplacer(
-	"ask who administers the account for a higher limit (quota.set)", "an administrator can raise the limit with `creto quota set --keep`",
+	"ask who administers the account for a higher limit (quota.set)", "an administrator can raise the limit with `creto quota set`",
 	"ask the link's issuer for a link with a larger budget", "the issuer can create a delegation with a larger budget",
 	"whoever stands in the requester's delegation chain cannot decide", "a person in the requester's delegation chain cannot decide, under any of their identities",
 	"a group may be empty or an approver out of office", "the agent's owner cannot approve, so a group may have nobody else, or an approver may be out of office",

@@ -106,9 +106,9 @@ func text(id interface {
 	return id.String()
 }
 
-// SetBudget creates or replaces a budget.
+// SetBudget creates a budget, or changes what the request states.
 func (s *service) SetBudget(ctx context.Context, req *cretov1.SetBudgetRequest) (*cretov1.SetBudgetResponse, error) {
-	q := kind.QuotaBody{Mode: kind.Block, Anchor: uint8(req.GetAnchor()), Reason: req.GetReason()}
+	q := kind.QuotaBody{Anchor: uint8(req.GetAnchor()), Reason: req.GetReason()}
 	var err error
 	if q.Limit, err = money.ParseUnits(req.GetLimit()); err != nil {
 		return nil, invalid(fmt.Errorf("limit: %w", err))
@@ -130,32 +130,13 @@ func (s *service) SetBudget(ctx context.Context, req *cretov1.SetBudgetRequest) 
 	if err != nil {
 		return nil, err
 	}
-	resp := &cretov1.SetBudgetResponse{Index: index, Warnings: drops(req, q, old)}
+	resp := &cretov1.SetBudgetResponse{Index: index, Warnings: limits.EndedRaises(old, limits.MoneyMeter(q.Meter))}
 	for _, b := range now.GetBudgets() {
 		if b.GetAccount() == now.GetAccount() && kind.MoneyMeter(b.GetCurrency()) == q.Meter && b.GetPeriod() == q.Period.Span(q.Last) {
 			resp.Budget = b
 		}
 	}
 	return resp, nil
-}
-
-// drops names the options and raises of the old budget that a request has removed. old can be nil.
-func drops(req *cretov1.SetBudgetRequest, q kind.QuotaBody, old *cretov1.Counter) []string {
-	if old == nil || old.GetFromAbove() {
-		return nil
-	}
-	edit := limits.Edit{Body: q}
-	if req.GetMode() != "" {
-		edit.Given = append(edit.Given, "Mode")
-	}
-	if req.GetAnchor() != 0 {
-		edit.Given = append(edit.Given, "Anchor")
-	}
-	if len(req.GetThresholds()) > 0 {
-		edit.Given = append(edit.Given, "Thresholds")
-	}
-	m := limits.MoneyMeter(q.Meter)
-	return append(edit.Drops(limits.QuotaOf(old), m), limits.EndedRaises(old, m)...)
 }
 
 // DeleteBudget removes a budget.
@@ -199,12 +180,15 @@ func (s *service) change(ctx context.Context, req budgetKey, q *kind.QuotaBody) 
 		return 0, nil, err
 	}
 	q.Account, q.Meter = nhi.ID(req.GetAccount()), u.meter
+	if old, err = s.counter(ctx, tenant, q); err != nil {
+		return 0, nil, err
+	}
+	if q.Mode != kind.Remove {
+		*q = limits.KeepOptions(*q, old)
+	}
 	body, err := q.Encode()
 	if err != nil {
 		return 0, nil, invalid(err)
-	}
-	if old, err = s.counter(ctx, tenant, q); err != nil {
-		return 0, nil, err
 	}
 	r, err := s.Submit(ctx, tenant, token, Event{Key: rand.Text(), Kind: kind.Set, Account: q.Account, Body: body})
 	if err != nil {

@@ -52,10 +52,10 @@ func EndedRaises(c *cretov1.Counter, m Meter) (warnings []string) {
 	return warnings
 }
 
-// KeptRaises names each temporary raise that adds to a limit that was just set. c can be nil.
-func KeptRaises(c *cretov1.Counter, m Meter) (notes []string) {
-	for _, r := range c.GetRaises() {
-		notes = append(notes, fmt.Sprintf("the raise of %s continues until %s, on top of this limit", m.Format(r.GetBy()), formatTime(r.GetUntilNs())))
+// KeptRaises names each of the [Raises] that add to a new limit. c can be nil.
+func KeptRaises(b *kind.QuotaBody, c *cretov1.Counter, m Meter) (notes []string) {
+	for _, r := range Raises(b, c) {
+		notes = append(notes, fmt.Sprintf("the raise of %s continues until %s, on top of this limit", m.Format(r.By), formatTime(r.Until)))
 	}
 	return notes
 }

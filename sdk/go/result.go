@@ -168,7 +168,7 @@ func (e *RefusedError) Hint() string {
 		}
 		return "events of this kind cannot be approved; ask an administrator to change the soft policy (`creto policy show`) or the delegation's oversight setting that blocks it"
 	case verify.OutcomeQuotaExhausted:
-		return "wait for the period to end, or ask an administrator to raise the limit with `creto quota set --keep`"
+		return "wait for the period to end, or ask an administrator to raise the limit with `creto quota set`"
 	case verify.OutcomeDenied:
 		if policies := e.forbiddingPolicies(); len(policies) > 0 {
 			return denialHint(policies)

@@ -166,7 +166,13 @@ func (t *teamPlanner) planBudget(ctx context.Context, i int) (*planItem, error) 
 	plan := team.BudgetEdit{Account: account, Old: parseBudget(t.state.Applied[item.name].File), New: parseBudget(file.Budget)}.Plan(stored)
 	submit := func(b kind.QuotaBody) func(context.Context) error {
 		b.Reason = reason
-		return func(ctx context.Context) error { return budgetedit.Set(ctx, change.SignedBy(t.authority), b) }
+		return func(ctx context.Context) error {
+			now, err := team.ReadBudgets(ctx, t.policyCluster(), account) // a raise can end while the plan waits for confirmation
+			if err != nil {
+				return err
+			}
+			return budgetedit.Change(ctx, change.SignedBy(t.authority), b, now.Find(&b))
+		}
 	}
 	if item.file != t.state.Applied[item.name].File {
 		t.warnAt(item.key, plan.Warnings...)

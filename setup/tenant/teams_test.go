@@ -10,6 +10,7 @@ import (
 	"github.com/creto-systems/creto/admin/team"
 	"github.com/creto-systems/creto/meter/budgets"
 	"github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/meter/limits"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/setup/spec"
 	"github.com/creto-systems/creto/test/lane"
@@ -52,7 +53,9 @@ func TestTeamNamesAndBudgets(t *testing.T) {
 	}))
 	r.edit("group: Payments, budget: 5USD", "group: Payments, budget: 6USD")
 	r.apply("change quota Payments:cost_usd/7d: 6.00 USD")
-	r.wantPrinted("this also ends the raise of 2.00 USD")
+	if c := orPanic(limits.Read(t.Context(), read.conn, read.id, spec.TeamAccount(read.id, "Payments"), ""))[0]; c.GetLimit() != 8e9 {
+		t.Errorf("got %v, want the new budget and the raise", c)
+	}
 
 	// A budget that no longer blocks differs from the file, although its amount is the same.
 	weak := *parseBudget("5USD/7d")

@@ -85,7 +85,6 @@ func (t *workloadPlanner) planWorkloadAccount(ctx context.Context, key string, t
 // planLimit adds the step that sets a workload's quota, which differs from the file.
 func (t *workloadPlanner) planLimit(item *planItem, q kind.QuotaBody, m limits.Meter, counters limits.Counters) {
 	last, old := t.state.Applied[item.name], counters.Find(&q)
-	keepsRaises := false
 	// The customers get their limit back even if the file has not changed, or if both have.
 	lostEach := q.Each != nil && !strings.Contains(item.cluster, perCustomer)
 	if item.cluster != "" && last.File != "" && !item.tightens && !t.restored {
@@ -106,7 +105,7 @@ func (t *workloadPlanner) planLimit(item *planItem, q kind.QuotaBody, m limits.M
 			if unchanged {
 				return
 			}
-			q, item.tightens, keepsRaises = merged, true, merged.Limit == stored.Limit
+			q, item.tightens = merged, true
 		}
 	}
 	item.tightens = item.tightens || lostEach
@@ -115,9 +114,6 @@ func (t *workloadPlanner) planLimit(item *planItem, q kind.QuotaBody, m limits.M
 			t.warnAt(item.key, m.Warnings()...)
 		}
 		t.warnAt(item.key, limits.Restart(&q, counters.Quotas()))
-		if !keepsRaises {
-			t.warnAt(item.key, limits.EndedRaises(old, m)...)
-		}
 	}
 	q.Reason = reason
 	item.add(func(ctx context.Context) error {
@@ -125,11 +121,7 @@ func (t *workloadPlanner) planLimit(item *planItem, q kind.QuotaBody, m limits.M
 		if err != nil {
 			return err
 		}
-		authority := change.SignedBy(t.authority)
-		if err := budgetedit.Set(ctx, authority, q); err != nil || !keepsRaises {
-			return err
-		}
-		return budgetedit.RepeatRaises(ctx, authority, now.Find(&q))
+		return budgetedit.Change(ctx, change.SignedBy(t.authority), q, now.Find(&q))
 	}, "set the %s: %s", item.name, describeLimit(q, m.Format))
 }
 

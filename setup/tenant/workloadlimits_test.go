@@ -88,10 +88,9 @@ func TestSetupKeepsAWorkloadsHigherBudget(t *testing.T) {
 	orPanic(0, plan.Apply(ctx))
 	plan.Close(ctx)
 	r.wantPrinted(`--overwrite replaces the limit of the workload bot for cost_usd/month from the console or CLI, which is "300.00 USD, 2.00`)
-	r.wantPrinted("this also ends the raise of 5.00 USD")
 	r.apply()
-	if c := orPanic(limits.Read(ctx, read.conn, read.id, account, ""))[0]; c.GetLimit() != 250e9 || c.GetEach() != 2e9 {
-		t.Errorf("got %v, want the file's limits", c)
+	if c := orPanic(limits.Read(ctx, read.conn, read.id, account, ""))[0]; c.GetLimit() != 255e9 || c.GetEach() != 2e9 {
+		t.Errorf("got %v, want the file's limits and the raise", c)
 	}
 }
 

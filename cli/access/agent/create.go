@@ -109,7 +109,7 @@ func runCreate(ctx context.Context, env *cmdenv.Env, name string, o *createOptio
 				return nil, err
 			}
 		}
-		warnOfReplacedLimits(ctx, env, m, spec)
+		warnOfRestarts(ctx, env, m, spec)
 		spec.Delegation, m.Suite = d, o.suite
 		p, err := m.Create(ctx, spec)
 		if e, ok := errors.AsType[*agents.UnfinishedError](err); ok && !errors.Is(err, change.ErrLeft) {
@@ -120,7 +120,7 @@ func runCreate(ctx context.Context, env *cmdenv.Env, name string, o *createOptio
 		}
 		if _, taken := errors.AsType[*names.TakenError](err); taken {
 			return nil, exit.LocalError(err, "choose another name, or pass --allow-duplicate-name",
-				"if it is the same agent, `creto agent renew "+name+"` issues a token here, and `creto budget set --keep` changes its budget")
+				"if it is the same agent, `creto agent renew "+name+"` issues a token here, and `creto budget set` changes its budget")
 		}
 		if errors.Is(err, names.ErrPartial) {
 			return nil, &exit.Failure{Code: exit.Refused, Err: err, Hints: []string{"connect as a registrar or tenant admin, or pass --allow-duplicate-name"}}
@@ -129,9 +129,9 @@ func runCreate(ctx context.Context, env *cmdenv.Env, name string, o *createOptio
 	})
 }
 
-// warnOfReplacedLimits names what a repeated command removes from the limits that it changes. A caller
-// who cannot read them gets no warnings.
-func warnOfReplacedLimits(ctx context.Context, env *cmdenv.Env, m *agents.Manager, spec agents.Spec) {
+// warnOfRestarts names the limits of a repeated command that do not count earlier usage. A caller who
+// cannot read them gets no warnings.
+func warnOfRestarts(ctx context.Context, env *cmdenv.Env, m *agents.Manager, spec agents.Spec) {
 	p, err := m.Store.Load(spec.Name)
 	if err != nil || len(spec.Quotas) == 0 {
 		return
@@ -139,14 +139,6 @@ func warnOfReplacedLimits(ctx context.Context, env *cmdenv.Env, m *agents.Manage
 	counters, _ := limits.Read(ctx, m.Client, m.Tenant, p.Account, "")
 	for _, q := range spec.Quotas {
 		if warning := limits.Restart(&q, counters.Quotas()); warning != "" {
-			env.Infof("warning: %s", warning)
-		}
-		old := counters.Find(&q)
-		if old == nil || old.GetFromAbove() || agents.SameQuota(old, q) {
-			continue
-		}
-		meter, _ := limits.ReadMeter(ctx, m.Client, m.Tenant, q.Meter) // without it, amounts are stored integers
-		for _, warning := range append(limits.Edit{Body: q}.Drops(limits.QuotaOf(old), meter), limits.EndedRaises(old, meter)...) {
 			env.Infof("warning: %s", warning)
 		}
 	}

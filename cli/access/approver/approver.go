@@ -2,6 +2,7 @@
 package approver
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -37,7 +38,7 @@ func changeFlags(c *cobra.Command) func() (approvers.Change, error) {
 	f := c.Flags()
 	email := f.String("email", "", "`ADDRESS` for e-mail notifications")
 	slack := f.String("slack", "", "Slack member `ID`, such as U012AB3CD")
-	groups := f.StringArray("group", nil, "approver group `NAME`; repeatable; replaces the assigned groups")
+	groups := f.StringArray("group", nil, "approver group `NAME`; repeatable; name all, or pass --remove to approver set")
 	return func() (change approvers.Change, err error) {
 		if f.Changed("email") {
 			change.Email = email
@@ -95,6 +96,11 @@ never approve your requests or be your second admin.`,
 				// The same name means the same person, who is invited again.
 				err := signing.CheckNewName(ctx, env, w, args[0])
 				if taken, ok := errors.AsType[*names.TakenError](err); err != nil && (!ok || taken.By.Name != args[0]) {
+					return err
+				}
+			}
+			if human, unknown := env.ResolveIdentity(ctx, args[0]); unknown == nil && !duplicate {
+				if err := regroup(ctx, w, human, &change, nil); err != nil {
 					return err
 				}
 			}
@@ -157,26 +163,45 @@ func newSetCmd(env *cmdenv.Env) *cobra.Command {
 	c := &cobra.Command{
 		Use: "set NAME", Short: "Change an approver's groups or contact details",
 		Long: `Change the given settings and keep the others. An empty value clears a setting. Groups from the
-identity provider are separate and do not change.
+identity provider are separate and do not change. Name all groups with --group, or pass --remove,
+which keeps those that you do not name. A list that adds one group and omits another is refused.
 
 Signed by the tenant's authority or a tenant admin.`,
 		Example: "  creto approver set ada --group finance --group legal\n  creto approver set ada --slack ''",
 		Args:    cmdenv.ExactArgs("NAME"),
 	}
 	readChange := changeFlags(c)
+	remove := c.Flags().StringArray("remove", nil, "`GROUP` to remove (repeatable)")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		change, err := readChange()
 		if err != nil {
 			return err
 		}
-		if change == (approvers.Change{}) {
-			return exit.UsageError(errors.New("nothing to change"), "pass --email, --slack or --group")
+		if change == (approvers.Change{}) && len(*remove) == 0 {
+			return exit.UsageError(errors.New("nothing to change"), "pass --email, --slack, --group or --remove")
 		}
 		return update(c.Context(), env, args[0], func(ctx context.Context, w *signing.Actor, human nhi.ID) error {
+			if err := regroup(ctx, w, human, &change, *remove); err != nil {
+				return err
+			}
 			return approvers.SignedBy(w.Client, w.Agent).Set(ctx, human, change)
 		})
 	}
 	return c
+}
+
+// regroup makes the groups of a change the person's whole list.
+func regroup(ctx context.Context, w *signing.Actor, human nhi.ID, change *approvers.Change, remove []string) error {
+	if change.Groups == nil && len(remove) == 0 {
+		return nil
+	}
+	current, err := approvers.Get(ctx, w.Client, w.Tenant(), human)
+	if err != nil {
+		return err
+	}
+	groups, err := cmdenv.Regrant(current.GetGroups(), *cmp.Or(change.Groups, new([]string)), remove)
+	change.Groups = &groups
+	return err
 }
 
 func newListCmd(env *cmdenv.Env) *cobra.Command {

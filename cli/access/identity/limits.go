@@ -131,29 +131,44 @@ the node's configuration.`,
 	}
 	var l ledger.TenantLimits
 	var configured bool
+	var edit cmdenv.Edit
 	set := &cobra.Command{
 		Use: "set", Short: "Set a tenant's request limits",
-		Long: `Replace a tenant's request limits on every node. Sign as an admin with the operator role (--as).
+		Long: `Set a tenant's request limits on every node. Sign as an admin with the operator role (--as).
 
-Omitted limits fall back to each node's configuration, and --configured resets them all. Use
-"unlimited" or -1 to remove a limit.`,
+Omitted limits stay as they are. --remove returns one to each node's configuration, and --configured
+returns all. "unlimited" or -1 lifts a limit.`,
 		Example: "  creto tenant limits set --tenant TENANT --events 500 --burst 2000 --calls 64 --as admin/admin.key\n" +
 			"  creto tenant limits set --tenant TENANT --events unlimited\n  creto tenant limits set --tenant TENANT --configured",
 		Args: cmdenv.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			if configured != (l == ledger.TenantLimits{}) {
+			if configured != (l == ledger.TenantLimits{} && !c.Flags().Changed("remove")) {
 				return exit.UsageError(errors.New("give either one or more limits or --configured"), "for example, --events 500")
 			}
 			tenant, err := env.Tenant()
 			if err != nil {
 				return err
 			}
-			body, err := (&ledger.TenantLimitsBody{Tenant: tenant, Limits: l}).Encode()
-			if err != nil {
-				return exit.UsageError(errors.New("invalid tenant or limit"),
-					fmt.Sprintf("limits must be between 1 and %d or, except for --burst, unlimited; the system log has no limits", int64(ledger.MaxTenantRate)))
-			}
-			return signing.Do(c.Context(), env, signing.ByAdmin, ledger.KindTenantLimits, body)
+			return signing.DoBody(c.Context(), env, signing.ByAdmin, ledger.KindTenantLimits, func(w *signing.Actor) (interface{ Encode() ([]byte, error) }, error) {
+				if !configured {
+					r, err := cretov1.NewIdentityServiceClient(w.Client).GetTenant(c.Context(), &cretov1.GetTenantRequest{Tenant: tenant[:]})
+					if err != nil {
+						return nil, fmt.Errorf("read the current limits: %w", err)
+					}
+					old := r.GetLimitsSet()
+					cmdenv.Keep(&edit, "events", &l.EventsPerSecond, old.GetEventsPerSecond())
+					cmdenv.Keep(&edit, "burst", &l.Burst, old.GetBurst())
+					cmdenv.Keep(&edit, "bytes", &l.BytesPerSecond, old.GetBytesPerSecond())
+					cmdenv.Keep(&edit, "calls", &l.Calls, old.GetCalls())
+					cmdenv.Keep(&edit, "agent-bytes", &l.AgentBytesPerDay, old.GetAgentBytesPerDay())
+				}
+				b := &ledger.TenantLimitsBody{Tenant: tenant, Limits: l}
+				if _, err := b.Encode(); err != nil {
+					return nil, exit.UsageError(errors.New("invalid tenant or limit"),
+						fmt.Sprintf("limits must be between 1 and %d or, except for --burst, unlimited; the system log has no limits", int64(ledger.MaxTenantRate)))
+				}
+				return b, nil
+			})
 		},
 	}
 	f := set.Flags()
@@ -162,6 +177,7 @@ Omitted limits fall back to each node's configuration, and --configured resets t
 	f.Var((*limit)(&l.BytesPerSecond), "bytes", "submitted bytes per second, or unlimited")
 	f.Var((*limit)(&l.Calls), "calls", "concurrent calls per node, or unlimited")
 	f.Var(byteLimit{(*limit)(&l.AgentBytesPerDay)}, "agent-bytes", "bytes that each agent can store per UTC day, such as 1GiB, or unlimited (default: 128MiB)")
+	edit.AddFlag(set, "events", "burst", "bytes", "calls", "agent-bytes")
 	f.BoolVar(&configured, "configured", false, "reset all limits to each node's configuration")
 	return cmdenv.Group("limits", "Manage a tenant's request limits", "", set, show)
 }

@@ -41,9 +41,12 @@ func (r roleRow) QuietID() string { return r.Method }
 // NewRoleCmd returns the "role" command group.
 func NewRoleCmd(env *cmdenv.Env) *cobra.Command {
 	var cluster, none bool
+	var remove []string
 	set := &cobra.Command{
 		Use: "set IDENTITY ROLE...", Short: "Set an identity's roles",
-		Long: `Replace an identity's roles. Until you set them, an identity has the default roles for its type.
+		Long: `Set an identity's roles. Until you set them, an identity has the default roles for its type.
+Name all roles, or pass --remove, which keeps those that you do not name. A list that adds one
+granted role and omits another is refused.
 
 Tenant roles are tenant-admin, security, billing, developer, approver, auditor, finance,
 investigator, agent, member and registrar. Sign as the tenant's authority or a tenant-admin (--as).
@@ -53,7 +56,7 @@ and agents. Only the authority can appoint a registrar or change a registrar's r
 
 Cluster roles (--cluster) are operator, security and auditor. Give the admin's ID, and sign as an
 admin with the security role. Admins cannot remove their own security role.`,
-		Example: "  creto role set ada billing auditor --as acme/authority.key\n  creto role set ADMIN_ID auditor --cluster --as admin.key\n  creto role set bot --none",
+		Example: "  creto role set ada billing auditor --as acme/authority.key\n  creto role set ADMIN_ID auditor --cluster --as admin.key\n  creto role set ada finance --remove billing\n  creto role set bot --none",
 		Args:    cmdenv.MinOneArg("IDENTITY"),
 		RunE: func(c *cobra.Command, args []string) error {
 			id, err := cmdenv.ParseID("admin", args[0])
@@ -67,29 +70,36 @@ admin with the security role. Admins cannot remove their own security role.`,
 			if err != nil {
 				return err
 			}
-			if none != (len(list) == 0) {
+			if none != (len(list)+len(remove) == 0) {
 				return exit.UsageError(errors.New("give either one or more roles or --none"), "`creto role set --help` lists the roles")
 			}
 			if _, err := roles.Check(list, cluster); err != nil {
 				return exit.UsageError(fmt.Errorf("cannot grant %s here", roles.SetOf(list...)),
 					"cluster roles (--cluster) are operator, security and auditor; a tenant has every role except operator")
 			}
-			body, err := (&ledger.RoleSetBody{ID: id, Roles: list}).Encode()
-			if err != nil {
-				return exit.UsageError(err)
-			}
-			by := signing.ByAuthority
+			by, defaults := signing.ByAuthority, roles.SetOf(roles.Developer, roles.Approver, roles.Member, roles.Agent)
 			if cluster {
-				by = signing.ByAdmin
+				by, defaults = signing.ByAdmin, roles.SetOf(roles.Operator, roles.Security)
 			}
 			return signing.Act(c.Context(), env, by, func(ctx context.Context, w *signing.Actor) error {
 				before := lookUp(ctx, w, id)
+				next, err := cmdenv.Regrant(before.GetRoles(), args[1:], remove, cmdenv.Map(defaults.Roles(), roles.Role.String)...)
+				if err != nil {
+					return err
+				}
+				if list, err = parseRoles(next); err != nil {
+					return err
+				}
+				body, err := (&ledger.RoleSetBody{ID: id, Roles: list}).Encode()
+				if err != nil {
+					return exit.UsageError(err)
+				}
 				r, err := w.Do(ctx, ledger.KindRoleSet, body)
 				if err != nil {
 					return err
 				}
-				if lost := without(before.GetRoles(), args[1:]); len(lost) > 0 {
-					env.Infof("removed roles: %s; to keep a role, include it in the list", strings.Join(lost, ", "))
+				if lost := without(before.GetRoles(), next); len(lost) > 0 {
+					env.Infof("removed roles: %s", strings.Join(lost, ", "))
 				}
 				switch was, is := hasRole(before, roles.Registrar), slices.Contains(list, roles.Registrar); {
 				case was && !is:
@@ -103,6 +113,7 @@ admin with the security role. Admins cannot remove their own security role.`,
 	}
 	set.Flags().BoolVar(&cluster, "cluster", false, "set an admin's cluster roles")
 	set.Flags().BoolVar(&none, "none", false, "remove all roles")
+	set.Flags().StringArrayVar(&remove, "remove", nil, "`ROLE` to remove (repeatable)")
 	var text bool
 	show := &cobra.Command{
 		Use: "show", Short: "List the roles that can call each API method",

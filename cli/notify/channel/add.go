@@ -30,6 +30,7 @@ type addOptions struct {
 	secrets     []*secret
 	approvers   []string
 	replace     bool
+	edit        cmdenv.Edit
 }
 
 type addedView struct {
@@ -49,55 +50,100 @@ func (v addedView) QuietID() string {
 	return v.Name
 }
 
-func (o *addOptions) command(env *cmdenv.Env, c *cobra.Command) *cobra.Command {
+func (o *addOptions) command(env *cmdenv.Env, c *cobra.Command, removable ...string) *cobra.Command {
 	c.Args = nameArg
 	c.RunE = func(c *cobra.Command, args []string) error { return o.run(c.Context(), env, args[0]) }
 	for _, s := range o.secrets {
 		c.Flags().StringVar(&s.file, s.flag, "", "file with "+s.what+", or - for stdin (default: $"+s.variable+")")
 	}
-	c.Flags().BoolVar(&o.replace, "replace", false, "replace the settings and secrets of an existing channel")
+	c.Flags().BoolVar(&o.replace, "replace", false, "replace the secrets and the given settings of an existing channel")
+	if len(removable) > 0 {
+		o.edit.AddFlag(c, removable...)
+	}
 	return c
 }
 
-func (o *addOptions) run(ctx context.Context, env *cmdenv.Env, name string) (err error) {
+// readSecretFiles reads the secrets that are given as files.
+func (o *addOptions) readSecretFiles(env *cmdenv.Env) error {
 	for _, s := range o.secrets {
-		var value []byte
-		if s.needed == nil || s.needed() {
-			value = []byte(env.Getenv(s.variable))
+		if s.file == "" {
+			continue
 		}
-		if s.file != "" {
-			if value, err = env.ReadText(s.file, maxSecret); err != nil {
-				return exit.LocalError(err)
-			}
+		value, err := env.ReadText(s.file, maxSecret)
+		if err != nil {
+			return exit.LocalError(err)
 		}
-		if *s.into = strings.TrimRight(string(value), "\r\n"); *s.into == "" && s.file != "" {
+		if *s.into = strings.TrimRight(string(value), "\r\n"); *s.into == "" {
 			return exit.UsageError(fmt.Errorf("--%s: %s is empty", s.flag, cmdenv.InputName(s.file)))
 		}
 	}
-	if s := &o.config.Settings; s.Organization == "" && channel.IsSlackID(s.Team, "E") {
-		s.Organization, s.Team = s.Team, ""
+	return nil
+}
+
+// keep adds the settings that the command line omits from the channel of that name, if there is one.
+func (o *addOptions) keep(ctx context.Context, w *signing.Actor, name string) error {
+	existing, err := channel.Get(ctx, w.Client, w.Tenant(), name)
+	switch {
+	case err != nil || existing == nil:
+		return err
+	case !o.replace:
+		return &exit.Failure{Code: exit.Refused, Err: fmt.Errorf("channel %s already exists", name), Hints: []string{"pass --replace to change it"}}
+	case existing.GetType() != o.channelType || o.channelType == channel.Teams: // which has no settings
+		return nil
+	case existing.Settings == nil:
+		return &exit.Failure{Code: exit.Refused, Err: fmt.Errorf("cannot read the settings of channel %s, which --replace keeps", name),
+			Hints: []string{"connect as a tenant admin; if the settings were erased, remove the channel and add it again"}}
 	}
-	added := addedView{Name: name, Type: o.channelType}
-	if o.channelType == channel.Webhook && o.config.Secrets.SigningSecret == "" {
-		if env.Settings.NoWait && signing.SendsRequests(&env.Settings, signing.ByAuthority) {
-			return signing.ErrMustWait
-		}
-		added.Secret = channel.NewSecret()
-		o.config.Secrets.SigningSecret = added.Secret
+	e, s, old := &o.edit, &o.config.Settings, existing.Settings
+	cmdenv.Keep(e, "smtp", &s.SMTP, old.SMTP)
+	cmdenv.Keep(e, "from", &s.From, old.From)
+	cmdenv.Keep(e, "username", &s.Username, old.Username)
+	cmdenv.Keep(e, "to", &s.To, old.To)
+	cmdenv.Keep(e, "oauth-token-url", &s.OAuthTokenURL, old.OAuthTokenURL)
+	if s.OAuthTokenURL != "" {
+		cmdenv.Keep(e, "oauth-client-id", &s.OAuthClientID, old.OAuthClientID)
+		cmdenv.Keep(e, "oauth-scope", &s.OAuthScope, old.OAuthScope)
+	}
+	cmdenv.Keep(e, "conversation", &s.Conversation, old.Conversation)
+	cmdenv.Keep(e, "team", &s.Team, old.Team)
+	cmdenv.Keep(e, "organization", &s.Organization, old.Organization)
+	cmdenv.Keep(e, "app", &s.App, old.App)
+	cmdenv.Keep(e, "api-url", &s.APIURL, old.APIURL)
+	cmdenv.Keep(e, "socket-mode", &s.SocketMode, old.SocketMode)
+	cmdenv.Keep(e, "url", &s.URL, old.URL)
+	cmdenv.Keep(e, "approver", &s.Approvers, old.Approvers)
+	return nil
+}
+
+func (o *addOptions) run(ctx context.Context, env *cmdenv.Env, name string) (err error) {
+	if err := o.readSecretFiles(env); err != nil {
+		return err
 	}
 	if o.config.Settings.Approvers, err = resolveApprovers(ctx, env, o.approvers); err != nil {
 		return err
 	}
-	if err := channel.Prepare(name, o.channelType, &o.config); err != nil {
-		return exit.UsageError(err)
-	}
 	return signing.Act(ctx, env, signing.ByAuthority, func(ctx context.Context, w *signing.Actor) error {
-		if !o.replace {
-			if existing, err := channel.Get(ctx, w.Client, w.Tenant(), name); err != nil {
-				return err
-			} else if existing != nil {
-				return &exit.Failure{Code: exit.Refused, Err: fmt.Errorf("channel %s already exists", name), Hints: []string{"pass --replace to replace it"}}
+		if err := o.keep(ctx, w, name); err != nil {
+			return err
+		}
+		for _, s := range o.secrets {
+			if s.file == "" && (s.needed == nil || s.needed()) {
+				*s.into = strings.TrimRight(env.Getenv(s.variable), "\r\n")
 			}
+		}
+		if s := &o.config.Settings; channel.IsSlackID(s.Team, "E") && (s.Organization == "" || s.Organization == s.Team) {
+			s.Organization, s.Team = s.Team, ""
+		}
+		added := addedView{Name: name, Type: o.channelType}
+		if o.channelType == channel.Webhook && o.config.Secrets.SigningSecret == "" {
+			if env.Settings.NoWait && signing.SendsRequests(&env.Settings, signing.ByAuthority) {
+				return signing.ErrMustWait
+			}
+			added.Secret = channel.NewSecret()
+			o.config.Secrets.SigningSecret = added.Secret
+		}
+		if err := channel.Prepare(name, o.channelType, &o.config); err != nil {
+			return exit.UsageError(err)
 		}
 		if added.Secret != "" {
 			w.BeforeSecondAdmin(signing.Note("Store the signing secret now. The channel works only after the second admin has confirmed: %s", added.Secret))
@@ -135,7 +181,7 @@ budget thresholds go to --to. Ports 465 and 2465 start with TLS. Other ports req
 on loopback. With --oauth-token-url, Creto signs in to the mailbox --username by XOAUTH2, as
 Microsoft 365 needs.`,
 		Example: "  creto channel add email mail --smtp smtp.example.com:587 --from creto@example.com \\\n    --username creto --password-file smtp.secret --to finance@example.com",
-	})
+	}, "username", "to", "oauth-token-url", "oauth-scope")
 	c.Flags().StringVar(&s.SMTP, "smtp", "", "SMTP server as HOST:PORT (required)")
 	c.Flags().StringVar(&s.From, "from", "", "sender's address (required)")
 	c.Flags().StringVar(&s.Username, "username", "", "SMTP user name")
@@ -163,7 +209,7 @@ the conversation. Every member of the conversation sees the parameters of reques
 Approve and Deny buttons if the chain's min_assurance is slack or lower. With --socket-mode,
 clicks arrive over an outbound connection, and an app-level token replaces the signing secret.`,
 		Example: "  creto channel add slack team-slack --conversation C012AB3CD --team T012AB3CD --app A012AB3CD \\\n    --bot-token-file bot.secret --signing-secret-file signing.secret",
-	})
+	}, "team", "organization", "api-url", "socket-mode")
 	s := &o.config.Settings
 	c.Flags().StringVar(&s.Conversation, "conversation", "", "ID of the Slack channel to post in (required)")
 	c.Flags().StringVar(&s.Team, "team", "", "ID of the workspace (required without --organization)")
@@ -195,7 +241,7 @@ func newAddWebhookCmd(env *cmdenv.Env) *cobra.Command {
 --quiet prints only that. The receiver can decide for each --approver, in chains whose
 min_assurance is webhook.`,
 		Example: "  creto channel add webhook tickets --url https://tickets.example.com/creto",
-	})
+	}, "approver")
 	c.Flags().StringVar(&o.config.Settings.URL, "url", "", "receiver's HTTPS address (required)")
 	c.Flags().StringArrayVar(&o.approvers, "approver", nil, "human for whom the receiver may decide (repeatable)")
 	return c

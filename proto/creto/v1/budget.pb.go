@@ -520,11 +520,11 @@ type SetBudgetRequest struct {
 	Currency string `protobuf:"bytes,4,opt,name=currency,proto3" json:"currency,omitempty"`
 	// One of hour, day, week, month or total, or a rolling window such as 24h or 7d.
 	Period string `protobuf:"bytes,5,opt,name=period,proto3" json:"period,omitempty"`
-	// One of block, overage, notify, observe or throttle. Empty means block.
+	// One of block, overage, notify, observe or throttle. Empty keeps the mode; a new budget blocks.
 	Mode string `protobuf:"bytes,6,opt,name=mode,proto3" json:"mode,omitempty"`
-	// Percentages of the limit that trigger a notification.
+	// Percentages of the limit that trigger a notification. Empty keeps the current ones.
 	Thresholds []uint32 `protobuf:"varint,7,rep,packed,name=thresholds,proto3" json:"thresholds,omitempty"`
-	// First day of a monthly period. 0 means 1.
+	// First day of a monthly period. 0 keeps the day; a new budget has 1.
 	Anchor uint32 `protobuf:"varint,8,opt,name=anchor,proto3" json:"anchor,omitempty"`
 	// Stored in the permanent log. Do not include personal data.
 	Reason string `protobuf:"bytes,9,opt,name=reason,proto3" json:"reason,omitempty"`
@@ -648,8 +648,8 @@ type SetBudgetResponse struct {
 	Budget *Budget                `protobuf:"bytes,1,opt,name=budget,proto3" json:"budget,omitempty"`
 	// Log index of the change.
 	Index uint64 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`
-	// One sentence for each option that the request omitted and thereby removed, and for each
-	// temporary raise that it ended. The wording can change.
+	// One sentence for each temporary raise that the request ended, with its amount and its end.
+	// The wording can change.
 	Warnings      []string `protobuf:"bytes,3,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -35,8 +35,8 @@ const (
 type BudgetServiceClient interface {
 	// GetBudget returns every budget that applies to spending from an account.
 	GetBudget(ctx context.Context, in *GetBudgetRequest, opts ...grpc.CallOption) (*GetBudgetResponse, error)
-	// SetBudget creates or replaces an account's budget for one currency and period. It keeps the
-	// amount spent and ends temporary raises. It requires a service token whose actions and
+	// SetBudget sets an account's budget for one currency and period. It keeps the amount spent and
+	// omitted options, and ends temporary raises. It requires a service token whose actions and
 	// delegation both name quota.set. An agent's token is always refused.
 	SetBudget(ctx context.Context, in *SetBudgetRequest, opts ...grpc.CallOption) (*SetBudgetResponse, error)
 	// DeleteBudget removes an account's budget. It requires the same token as SetBudget.
@@ -117,8 +117,8 @@ func (c *budgetServiceClient) Settle(ctx context.Context, in *SettleRequest, opt
 type BudgetServiceServer interface {
 	// GetBudget returns every budget that applies to spending from an account.
 	GetBudget(context.Context, *GetBudgetRequest) (*GetBudgetResponse, error)
-	// SetBudget creates or replaces an account's budget for one currency and period. It keeps the
-	// amount spent and ends temporary raises. It requires a service token whose actions and
+	// SetBudget sets an account's budget for one currency and period. It keeps the amount spent and
+	// omitted options, and ends temporary raises. It requires a service token whose actions and
 	// delegation both name quota.set. An agent's token is always refused.
 	SetBudget(context.Context, *SetBudgetRequest) (*SetBudgetResponse, error)
 	// DeleteBudget removes an account's budget. It requires the same token as SetBudget.

@@ -128,7 +128,7 @@ def _limit_hint(error: errors.LimitExceededError, hint: str) -> str:
     if isinstance(error, errors.BudgetExceededError) or "money budget" in hint:
         advice = "an administrator can raise the budget with `creto budget raise`"
     else:
-        advice = "an administrator can raise the limit with `creto quota set --keep`"
+        advice = "an administrator can raise the limit with `creto quota set`"
     return hint.replace("ask who administers the account for a higher limit (quota.set)", advice)
 
 

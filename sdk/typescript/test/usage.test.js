@@ -49,7 +49,7 @@ for (const [mode, connect] of modes) {
       const error = await failure(client.record({ tokens: 200 }, { idempotencyKey: "b" }), QuotaExceededError);
       assertHas(error, { ...limit, requested: 200n, kind: "quota_exhausted", idempotencyKey: "b" });
       assert.ok(error.resetsAt > first.time);
-      assert.match(error.hint, /`creto quota set --keep`/);
+      assert.match(error.hint, /`creto quota set`/);
     }
     const quotas = await client.quotas();
     assert.equal(quotas.length, 1);

@@ -33,7 +33,7 @@ creto("account", "create", "--name", "support", "--type", "team");
 creto("budget", "set", "support", "500USD/month");
 creto("approver", "invite", "erin");
 creto("role", "set", "erin", "member");
-creto("role", "set", "dev-owner", "tenant-admin");
+creto("role", "set", "dev-owner", "tenant-admin", "--remove", "billing", "--remove", "developer", "--remove", "approver");
 creto("agent", "create", "planner", "--budget", "20USD/day", "--account", "support");
 creto("agent", "create", "planner-search", "--parent", "planner", "--budget", "2USD/day");
 const { id: planner, owner } = show("planner");

@@ -93,7 +93,7 @@ def test_limits_name_the_level_that_refused(creto_cluster, agent, connect):
         assert (e.remaining, e.requested) == (Decimal("1e-9"), Decimal("0.25"))
         assert e.resets_at == quota.value.resets_at
         assert "`creto budget raise`" in e.hint
-    assert "`creto quota set --keep`" in quota.value.hint
+    assert "`creto quota set`" in quota.value.hint
     assert {budget.limit: budget.resets_at for budget in client.budgets()}[9] is None
 
 
