@@ -215,7 +215,7 @@ func (g *guideReader) callTokens() {
 	admin.write(t, "soft.cedar", `@id("over-100-euros") @oversight("finance")
 forbid (principal, action == Action::"pay", resource) when { context.amount > 10000 };`)
 	admin.write(t, "chains.yaml", "[{name: finance, steps: [{groups: [finance], approve: 1, timeout: 4h}]}]")
-	g.change("policy publish --soft soft.cedar --chains chains.yaml", "over-100-euros")
+	g.change("policy publish --soft soft.cedar --chains chains.yaml --remove over-250-euros-to-one-payee --remove paid", "over-100-euros")
 
 	c := admin.company
 	g.run("env", "CRETO_TENANT", c.url)
@@ -228,7 +228,7 @@ forbid (principal, action == Action::"pay", resource) when { context.amount > 10
 		}
 	}
 	cashier := admin.with(env...)
-	request := strings.TrimSpace(cashier.start(t, "approval", "request", "pay", "payments", "--params", `{"amount":60000}`, "-q").wantEnd(t, 0))
+	request := strings.TrimSpace(cashier.start(t, "approval", "request", "pay", "payments", "--params", `{"amount":60000,"currency":"EUR"}`, "-q").wantEnd(t, 0))
 	g.deputy.decide(t, request, "approve")
 	var claim struct {
 		CallToken    string `json:"call_token"`

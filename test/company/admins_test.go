@@ -37,6 +37,7 @@ func TestAdmins(t *testing.T) {
 	c.admin.loginAs(t, "tenant-admin")
 
 	t.Run("the guides", func(t *testing.T) { adminGuides(t, c, deputy, payments) })
+	t.Run("only what was given", func(t *testing.T) { onlyWhatWasGiven(t, c, deputy) })
 	t.Run("only what was shown", func(t *testing.T) { onlyWhatWasShown(t, c, deputy) })
 	t.Run("a login alone changes nothing", func(t *testing.T) { loginAlone(t, c) })
 	t.Run("CI proposes", func(t *testing.T) { ciProposes(t, c, deputy) })

@@ -244,11 +244,9 @@ print(0 < hooli == acme - Decimal(%q), globex == Decimal(%q), hooli, acme, globe
 	as("two words").gpt(t, "Hello.").want(t, http.StatusBadRequest, "invalid customer ID")
 
 	// The workload's own budget is in the same quota as that of each customer.
-	own := s.admin.send(t, "budget", "set", "refunds", "300USD/month")
-	wantText(t, s.admin.confirm(t, own), "|Limit of each account below|1.00 USD|not set|")
-	own.wantEnd(t, 0, "this also removes the limit of 1.00 USD for each account below")
+	s.admin.change(t, "budget set refunds 300USD/month --remove each", "|Limit of each account below|1.00 USD|not set|")
 	wantText(t, s.operator.creto(t, "setup", "creto.yaml", "--yes"), "300.00 USD, 1.00 USD for each customer")
-	s.admin.change(t, "budget set refunds 200USD/month --keep") // as in the file
+	s.admin.change(t, "budget set refunds 200USD/month") // as in the file
 
 	person := s.modelsAt(s.hosts[0], s.people["ada"].token)
 	person.header = "Creto-Customer: acme"
@@ -379,7 +377,7 @@ func (s *services) isNarrowed(t *testing.T) {
 	wantText(t, s.run(t, s.pod, `attempt(lambda: client.record({"refunds": 1}, customer="acme"))`), "ok")
 
 	s.admin.write(t, "empty.cedar", "// permit (principal, action, resource);\n")
-	s.admin.start(t, "policy", "publish", "--hard", "empty.cedar").wantEnd(t, 2, "no person could publish again")
+	s.admin.start(t, "policy", "publish", "--prune", "--hard", "empty.cedar").wantEnd(t, 2, "no person could publish again")
 
 	child.gpt(t, "Hello.").wantAnswer(t)
 	s.admin.change(t, "workload unbind refunds")
