@@ -40,6 +40,7 @@ type tokenClaims struct {
 // verified checks a token against the keys and the issuer that the last node publishes.
 func (a *approvalTest) verified(token, audience string) (c tokenClaims) {
 	a.t.Helper()
+	token = strings.ReplaceAll(token, " ", "") // as an MCP server has echoed it
 	servers := a.Servers()
 	resp := must(a.client.Get(servers[len(servers)-1].APIURL() + "/oauth/tenants/" + a.Tenant.String() + "/jwks"))
 	defer resp.Body.Close()

@@ -92,7 +92,8 @@ func TestMCPServerSeesEachPerson(t *testing.T) {
 	lane.Integration(t)
 	server := mcp.NewServer(&mcp.Implementation{Name: "bank"}, nil)
 	bearer := func(req mcp.Request) string {
-		return strings.TrimPrefix(req.GetExtra().Header.Get("Authorization"), "Bearer ")
+		token := strings.TrimPrefix(req.GetExtra().Header.Get("Authorization"), "Bearer ")
+		return strings.ReplaceAll(token, ".", " . ") // the gateway removes a whole token from results
 	}
 	server.AddTool(&mcp.Tool{Name: "pay", InputSchema: map[string]any{"type": "object"}}, func(_ context.Context, req *mcp.CallToolRequest) (*mcp.CallToolResult, error) {
 		return &mcp.CallToolResult{Content: []mcp.Content{&mcp.TextContent{Text: bearer(req)}}}, nil

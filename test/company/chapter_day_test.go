@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/creto-systems/creto/test/fakes/guardrail"
+	"github.com/creto-systems/creto/test/fakes/wiki"
 	"github.com/creto-systems/creto/test/internal/expect"
 )
 
@@ -52,8 +53,8 @@ func engineersDay(t *testing.T, c *company) {
 		t.Fatal("the tool ran before she confirmed it")
 	}
 	wantText(t, ada.decide(t, request, "approve"), "whoami")
-	if got := answer(); got != "Bearer "+wikiKey || c.wiki.Calls() != 1 {
-		t.Fatalf("got %q from %d runs of the tool, want the wiki's key from one", got, c.wiki.Calls())
+	if got := answer(); got != wiki.AnswerFor(wikiKey) || c.wiki.Calls() != 1 {
+		t.Fatalf("got %q from %d runs of the tool, want the answer to the wiki's key from one", got, c.wiki.Calls())
 	}
 
 	session.wantRuns(t, "git status")
