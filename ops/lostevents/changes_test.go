@@ -47,7 +47,7 @@ sandbox.usage setup.emergency setup.operator setup.run stripe.batch stripe.cance
 stripe.payment stripe.refresh stripe.resolve stripe.sent supervision.gap system.access.unconfirmed
 system.approval.causes system.approval.closed system.approval.escalated system.approval.expired
 system.approval.granted system.approval.lapsed system.approval.unknown system.archived
-system.change.ended system.conflict system.erased system.genesis system.inference.resolved
+system.change.ended system.conflict system.erased system.erased.leaves system.genesis system.inference.resolved
 system.kek.rotated system.lease.expired system.message.expired system.pruned system.quota.threshold
 system.recovered system.restored system.sandbox.allocated system.sandbox.expired system.sandbox.gap
 system.sandbox.node_lost system.sandbox.run system.skipped system.skipped.signed system.tenant.restored
