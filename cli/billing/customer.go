@@ -258,6 +258,11 @@ External IDs remain until you drop them. The account and currency cannot change.
 						known = append(known, nhi.Digest(e))
 					}
 				}
+				for _, text := range was.ExternalIDs {
+					if slices.Contains(known, kind.External(tenant, kind.ExternalCustomer, text)) && !slices.Contains(p.ExternalIDs, text) {
+						p.ExternalIDs = append(p.ExternalIDs, text)
+					}
+				}
 				return setCustomer(ctx, env, w, &b, &p, known)
 			})
 		},
