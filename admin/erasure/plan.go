@@ -13,12 +13,13 @@ import (
 	meter "github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
+	"github.com/creto-systems/creto/nhi/registry"
 	oversight "github.com/creto-systems/creto/oversight/kind"
 )
 
 const (
-	countTimeout  = 5 * time.Second
-	maxDimensions = 20 // names in one line
+	countTimeout = 5 * time.Second
+	maxListed    = 20 // names in one line
 )
 
 // Plan is what an erasure takes and leaves. It has none of that data.
@@ -31,6 +32,7 @@ type Plan struct {
 type tally struct {
 	erased     map[string]int // by rule.data
 	dimensions map[string]bool
+	invoices   []string
 	requests   int
 	plain      int // requests with parameters in their body
 }
@@ -59,7 +61,17 @@ func Describe(ctx context.Context, snap *ledger.Snapshot, tenant ledger.Tenant, 
 	case len(p.Erased) == 0:
 		p.Erased = []string{"Nothing: no erasable data about this subject is stored"}
 	}
-	p.Kept = t.kept(newSubject(v, id))
+	s := newSubject(v, id)
+	if len(t.invoices) > 0 {
+		p.Erased = append(p.Erased, "The invoices "+listed(t.invoices)+". Download those that you must keep first.")
+	}
+	if s.customer {
+		p.Erased = append(p.Erased, "The name and address for later invoices. Issue the customer's last invoice first.")
+	}
+	p.Kept = t.kept(s)
+	if who, err := registry.ResolveIdentity(ledger.RegistryView(v), id, v.NextIndex()); err == nil && who.Status == registry.Active {
+		p.Kept = append(p.Kept, "Their access: this identity is still active, and its later data is not erased. Suspend or revoke it first.")
+	}
 	return p, nil
 }
 
@@ -68,7 +80,14 @@ func (t *tally) add(e ledger.Selected) {
 		t.erased[ruleOf[e.Kind].data]++
 	}
 	for _, name := range dimensionsOf(e.Signed) {
-		t.dimensions[name] = true
+		if !strings.HasPrefix(name, "creto.") { // Creto's own have no caller's data
+			t.dimensions[name] = true
+		}
+	}
+	if e.Kind == meter.InvoiceIssue && e.HasAddenda {
+		if issued, err := meter.DecodeNumbered(e.Detail); err == nil {
+			t.invoices = append(t.invoices, issued.Number)
+		}
 	}
 	if e.Kind != oversight.Request {
 		return
@@ -107,11 +126,7 @@ func decoded[T any](ev *nhi.Event) (body T) {
 func (t *tally) kept(s *subject) []string {
 	kept := []string{"In the signed log: IDs, times, amounts, delegations, and any reason that was typed for a limit or a correction"}
 	if names := slices.Sorted(maps.Keys(t.dimensions)); len(names) > 0 {
-		list := fmt.Sprintf("%+q", names[:min(len(names), maxDimensions)])
-		if list = strings.Trim(list, "[]"); len(names) > maxDimensions {
-			list += fmt.Sprintf(" and %d more", len(names)-maxDimensions)
-		}
-		kept = append(kept, "In the signed log: the values of the usage dimensions "+list)
+		kept = append(kept, "In the signed log, even if they are personal: the values of the usage dimensions "+listed(names))
 	}
 	if t.requests > 0 {
 		kept = append(kept, "In the signed log: the operation and resource of "+counted(t.requests, "request"))
@@ -129,6 +144,15 @@ func (t *tally) kept(s *subject) []string {
 			"The set-up file and the record of its last run, if they name the person")
 	}
 	return append(kept, "Mentions in other subjects' data, downloaded files and notifications that were sent")
+}
+
+// listed quotes the first few texts.
+func listed(texts []string) string {
+	list := strings.Trim(fmt.Sprintf("%+q", texts[:min(len(texts), maxListed)]), "[]")
+	if len(texts) > maxListed {
+		list += fmt.Sprintf(" and %d more", len(texts)-maxListed)
+	}
+	return list
 }
 
 func counted(n int, noun string) string {

@@ -35,9 +35,9 @@ decided for others stays. The command first lists what it will erase and what st
 A person includes their personal agent and their agents' tool calls. An agent includes its account.
 A customer includes its accounts, external IDs, stored events, invoices and requests.
 
-The subject is a name or an ID. If a name is ambiguous, write identity:NAME, account:NAME or
-customer:NAME. For a workload's customer, write customer:ID, or WORKLOAD/customer:ID once its name
-is erased. An erased account stays open; creto account close refuses later usage.
+The subject is a name, an ID or a customer's external ID. If a name is ambiguous, write identity:NAME,
+account:NAME or customer:NAME. For a workload's customer, write customer:ID, or WORKLOAD/customer:ID
+once its name is erased. Data that arrives later needs another erasure.
 
 Requires the tenant's authority key (--as), or an admin's login under the rule of two admins.
 With a key, it asks for confirmation at a terminal. Erasure runs in the background; see
@@ -101,7 +101,7 @@ func prepareErasure(ctx context.Context, env *cmdenv.Env, id nhi.ID) (*subjectEr
 	}
 	e.customer = &view
 	env.Infof("The account stays open, with its limits and totals but without a name. If the customer's ID is used again, it charges the same account, "+
-		"and its new data is not erased. To refuse that usage, run `creto account close %s`.", account.ID)
+		"and its new data is not erased. `creto account close %s` refuses new calls, but events that report past usage are still stored and billed, so stop sending them.", account.ID)
 	if isWorkloads {
 		env.Infof("From now on, commands find the account only by that ID or as WORKLOAD/%sID.", subaccount.Prefix)
 	}

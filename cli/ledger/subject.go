@@ -12,6 +12,7 @@ import (
 	"github.com/creto-systems/creto/billing/customeraccount"
 	"github.com/creto-systems/creto/cli/cmdenv"
 	"github.com/creto-systems/creto/cli/exit"
+	meterkind "github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/subaccount"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
@@ -84,6 +85,11 @@ func findSubject(ctx context.Context, env *cmdenv.Env, text string) (nhi.ID, err
 	}
 	switch len(candidates) {
 	case 0:
+		if slices.Contains(kinds, names.Customer) {
+			if id := subjectOfExternalID(ctx, env, text); !id.IsZero() {
+				return id, nil
+			}
+		}
 		hints := []string{"see `creto identity list`, `creto account list` or `creto customer list`"}
 		if kinds[0] == names.Customer {
 			hints = append(hints, "if the name of a workload's customer was erased, write WORKLOAD/"+subaccount.Prefix+text)
@@ -93,6 +99,27 @@ func findSubject(ctx context.Context, env *cmdenv.Env, text string) (nhi.ID, err
 		return id, nil
 	}
 	return nhi.ID{}, exit.LocalError(fmt.Errorf("subject name %q is ambiguous: %d matches", text, len(candidates)), candidates...)
+}
+
+// subjectOfExternalID returns the customer with an external ID, or the account that holds the usage of
+// an unassigned one. It is zero if there is neither, or the caller cannot read them.
+func subjectOfExternalID(ctx context.Context, env *cmdenv.Env, external string) (id nhi.ID) {
+	_ = env.TenantCall(ctx, func(ctx context.Context, client *creto.Client, tenant []byte) error {
+		customers := cretov1.NewCustomerServiceClient(client)
+		payer, err := customers.ResolvePayer(ctx, &cretov1.ResolvePayerRequest{
+			Tenant: tenant, Of: &cretov1.ResolvePayerRequest_ExternalCustomerId{ExternalCustomerId: external},
+		})
+		if id = names.ToID(payer.GetCustomer()); !creto.NotFound(err) {
+			return err
+		}
+		digest := meterkind.External(nhi.ID(tenant), meterkind.ExternalCustomer, external)
+		unassigned, err := customers.ListUnassigned(ctx, &cretov1.ListUnassignedRequest{Tenant: tenant, ExternalId: digest[:]})
+		if ids := unassigned.GetIds(); len(ids) == 1 {
+			id = names.ToID(ids[0].GetAccount())
+		}
+		return err
+	})
+	return id
 }
 
 // describe returns an identity or an account. It is empty if the ID is of another kind.

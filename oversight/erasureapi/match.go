@@ -13,48 +13,51 @@ type finding int
 
 const (
 	absent   finding = iota
-	doubtful         // as a number, which could also be an amount or an order
+	doubtful         // it could also mean something else, as a number could be an amount
 	certain
 )
 
+// meaning says what a whole value is to the agent that sent it. A doubtful one is certain where it is
+// marked as a customer.
+type meaning func(value string) finding
+
 // findID looks for a customer's ID among the whole values of a JSON text.
-func findID(arguments []byte, isID func(string) bool) finding {
+func findID(arguments []byte, means meaning) finding {
 	decoder := json.NewDecoder(bytes.NewReader(arguments))
 	decoder.UseNumber()
 	var value any
 	if decoder.Decode(&value) != nil {
 		return absent // they were erased
 	}
-	return findIDInValue(value, "", isID)
+	return findIDInValue(value, "", means)
 }
 
 // findIDInValue searches the value of a member. The name of a member "id" includes that of its object.
-func findIDInValue(value any, member string, isID func(string) bool) (found finding) {
+func findIDInValue(value any, member string, means meaning) (found finding) {
 	switch v := value.(type) {
 	case map[string]any:
 		for name, inner := range v {
 			if name == "id" {
 				name = member + "_id"
 			}
-			found = max(found, findIDInValue(inner, name, isID))
+			found = max(found, findIDInValue(inner, name, means))
 		}
 	case []any:
 		for _, inner := range v {
-			found = max(found, findIDInValue(inner, member, isID))
+			found = max(found, findIDInValue(inner, member, means))
 		}
 	case json.Number:
-		return findIDInValue(v.String(), member, isID)
+		return findIDInValue(v.String(), member, means)
 	case string:
-		if id, prefixed := strings.CutPrefix(v, subaccount.Prefix); prefixed && isID(id) {
+		if id, prefixed := strings.CutPrefix(v, subaccount.Prefix); prefixed && means(id) != absent {
 			return certain
 		}
-		switch isNumber := strings.Trim(v, "0123456789.-") == ""; {
-		case !isID(v):
-			return absent
-		case isNumber && !namesCustomer(member):
-			return doubtful
+		switch found = means(v); {
+		case found != absent && namesCustomer(member):
+			return certain
+		case strings.Trim(v, "0123456789.-") == "":
+			return min(found, doubtful)
 		}
-		return certain
 	}
 	return found
 }

@@ -20,7 +20,7 @@ func TestFindID(t *testing.T) {
 		{"42", `{"amount":42,"customer":7}`, doubtful},
 		{"42", `{"customer":{"age":42,"id":7},"customer_count":42,"order":{"id":"42"}}`, doubtful},
 	} {
-		got := findID([]byte(c.arguments), func(id string) bool { return id == c.id })
+		got := findID([]byte(c.arguments), func(id string) finding { return map[string]finding{c.id: certain}[id] })
 		if got != c.want {
 			t.Errorf("%s in %s: got finding %d, want %d", c.id, c.arguments, got, c.want)
 		}

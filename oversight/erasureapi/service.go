@@ -33,8 +33,10 @@ const (
 	maxBytes   = 1 << 20
 )
 
-const limitsOfSearch = "The search does not find the customer's ID inside a longer text or in a request's reason, " +
-	"nor in the arguments of an agent that cannot charge the customer's account."
+// maxIDLength excludes texts from the lookup of external IDs.
+const maxIDLength = 256
+
+const limitsOfSearch = "The search does not find the customer's ID inside a longer text or in a request's reason."
 
 // Service implements cretov1.ErasureServiceServer.
 type Service struct {
@@ -56,6 +58,9 @@ func (s *Service) FindCustomerRequests(ctx context.Context, req *cretov1.FindCus
 		state.TakeTurns(ctx, caller)
 		res.Read = state.Info
 		one := &search{state: state, account: account, res: res}
+		if payer, _ := customer.PayerOf(state.View, account, versions.Latest); payer.Account == account {
+			one.billed = payer.Customer
+		}
 		return one.run(ctx, req.GetFromIndex())
 	})
 	return res, err
@@ -65,6 +70,7 @@ func (s *Service) FindCustomerRequests(ctx context.Context, req *cretov1.FindCus
 type search struct {
 	state   *approvalapi.State
 	account nhi.ID // the customer's
+	billed  nhi.ID // the billing customer whose account that is, or zero
 	res     *cretov1.FindCustomerRequestsResponse
 	bytes   int // of the arguments read so far
 }
@@ -107,19 +113,18 @@ func (s *search) examine(e *ledger.StoredEvent) {
 	}
 	charged := e.Leaf.Account == s.account || body.Action.Resource == registry.AccountResource(s.account) ||
 		slices.ContainsFunc(body.Reserve, func(r kind.Reservation) bool { return r.Account == s.account })
-	// A customer's ID means this account only to the agents above it.
-	canName := meter.Tree{View: s.state.View}.IsDescendant(s.account, e.Leaf.Account)
-	if !charged && !canName {
+	means := func(value string) finding { return s.meaningOf(e.Leaf.Account, value) }
+	// Only a billing customer has IDs that any agent can know.
+	if !charged && s.billed.IsZero() && !s.isBelow(e.Leaf.Account) {
 		return
 	}
-	isID := func(id string) bool { return canName && s.isCustomerID(e.Leaf.Account, id) }
 	arguments := s.arguments(e.Index, &body.Action)
-	inArguments := findID(arguments, isID)
-	inResource := findIDInValue(body.Action.Resource, "", isID) == certain
+	inArguments := findID(arguments, means)
+	inResource := findIDInValue(body.Action.Resource, "", means) == certain
 
 	switch isFor := charged || inResource || inArguments == certain; {
 	case !isFor && inArguments == doubtful:
-		s.res.NotSearched = append(s.res.NotSearched, fmt.Sprintf("Request %d of %s has the customer's ID as a number that could mean something else, so it is left out.",
+		s.res.NotSearched = append(s.res.NotSearched, fmt.Sprintf("Request %d of %s has the customer's ID where it could mean something else, so it is left out.",
 			e.Index, time.Unix(0, e.Leaf.Time).UTC().Format(time.DateOnly)))
 	case isFor:
 		if body.Action.Erasable() && arguments != nil {
@@ -142,15 +147,35 @@ func (s *search) arguments(request uint64, action *kind.Action) (data []byte) {
 	return data
 }
 
-// isCustomerID reports whether an agent with an account means the customer by an ID. It follows
+func (s *search) isBelow(agentAccount nhi.ID) bool {
+	return meter.Tree{View: s.state.View}.IsDescendant(s.account, agentAccount)
+}
+
+// meaningOf says whether an agent with an account means the customer by a value. It follows
 // [subaccount.Resolve], and needs no name, so it still works after the account's erasure.
-func (s *search) isCustomerID(agentAccount nhi.ID, id string) bool {
-	if subaccount.CheckID(id) != nil {
-		return false
+func (s *search) meaningOf(agentAccount nhi.ID, value string) finding {
+	if !s.billed.IsZero() && value == s.billed.String() {
+		return certain
 	}
-	if subaccount.ID(agentAccount, id) == s.account {
-		return true
+	if value == "" || len(value) > maxIDLength {
+		return absent
 	}
-	payer, ok := customer.Resolve(s.state.View, meterkind.External(s.state.Tenant().ID, meterkind.ExternalCustomer, id), versions.Latest)
-	return ok && payer.Account == s.account
+	own := subaccount.ID(agentAccount, value)
+	if own == s.account {
+		return certain
+	}
+	if s.billed.IsZero() {
+		return absent
+	}
+	payer, _ := customer.Resolve(s.state.View, meterkind.External(s.state.Tenant().ID, meterkind.ExternalCustomer, value), versions.Latest)
+	if payer.Customer != s.billed {
+		return absent
+	}
+	if s.isBelow(agentAccount) {
+		return certain
+	}
+	if _, hasNamesake := meter.LookupAccount(s.state.View, own); hasNamesake {
+		return absent
+	}
+	return doubtful
 }

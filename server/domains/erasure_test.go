@@ -230,7 +230,7 @@ func TestErasureTakesExactlyOneSubjectsData(t *testing.T) {
 			planned := 0
 			for _, line := range plan.Erased {
 				var n int
-				_, _ = fmt.Sscanf(line[strings.LastIndex(line, ":"):], ": %d event", &n)
+				_, _ = fmt.Sscanf(line[strings.LastIndex(line, ":")+1:], " %d event", &n)
 				planned += n
 			}
 			if err != nil || planned != len(before)-len(want) {

@@ -52,7 +52,7 @@ func TestErasures(t *testing.T) {
 	c.check(t)
 
 	t.Run("a customer", func(t *testing.T) {
-		c.erase(t, "acme", "Acme-Ltd", "Stored copies and properties of usage: 2 events", "Customer details and external IDs", "digests of the customer's external IDs")
+		c.erase(t, "acme", "cus_acme", "Issue the customer's last invoice first", "Stored copies and properties of usage: 2 events", "Customer details and external IDs", "digests of the customer's external IDs")
 	})
 	t.Run("an approver", func(t *testing.T) {
 		c.erase(t, "ben", address("ben"), "What the person set up, issued or decided for others")
@@ -66,6 +66,12 @@ func TestErasures(t *testing.T) {
 		c.auditor.creto(t, "approval", "evidence", c.request, "--out", file)
 		find(t, c.auditor.creto(t, "verify", file, "--trust", trust), `reason +erased`)
 		c.auditor.verifyWithPython(t, trust, file)
+	})
+	t.Run("a customer with an invoice", func(t *testing.T) {
+		r := c.admin.send(t, "erase", "subject", "Globex-Ltd")
+		wantText(t, c.admin.read(t, r.page), "INV-000001", "Download those that you must keep")
+		c.deputy.browser.Post(t, r.page+"/reject", nil)
+		r.wantEnd(t, 2, "where it could mean something else")
 	})
 	t.Run("a manager whom the file named early", func(t *testing.T) {
 		c.operator.edit(t, " managers: [newcomer@example.com],", "")
@@ -167,6 +173,13 @@ func (c *markedCompany) work(t *testing.T) {
 	c.admin.change(t, "agent create marked-bot --as cleo@example.com --account research --scope pay")
 	c.admin.try(t, "approval", "request", "pay", "invoice:7", "--agent", "marked-bot", "--params", `{"payee":"payee-of-bot"}`)
 	c.mark("bot", "marked-bot", "payee-of-bot")
+
+	// An agent outside the customer's accounts names it, and also uses its ID for something else.
+	c.admin.change(t, "agent create biller --as cleo@example.com --account research --scope pay")
+	c.admin.try(t, "approval", "request", "pay", "invoice:8", "--agent", "biller", "--params", `{"customer":"cus_acme","iban":"iban-of-acme"}`)
+	c.admin.try(t, "approval", "request", "pay", "invoice:9", "--agent", "biller", "--params", `{"pattern":"cus_globex","iban":"iban-of-nobody"}`)
+	c.mark("acme", "iban-of-acme")
+	c.mark("company", "iban-of-nobody")
 }
 
 // erase has two admins erase a subject. The command and the page must both list what goes and stays.
