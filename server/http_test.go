@@ -32,6 +32,7 @@ var varying = []struct {
 	{regexp.MustCompile(`"(time_ns|until_ns)":"\d+"`), `"$1":"N"`},
 	{regexp.MustCompile(`"time_quality":"[A-Z]+ TEST"`), `"time_quality":"Q"`},
 	{regexp.MustCompile(`"node_id":"[a-z2-7]+"`), `"node_id":"NODE"`},
+	{regexp.MustCompile(`query from [0-9TZ:-]+`), "query from TIME"},
 	{regexp.MustCompile(`intent digest [0-9a-f]{64}`), "intent digest HASH"},
 	{regexp.MustCompile(`"(receipt|leaf_hash)":"[A-Za-z0-9+/=]+"`), `"$1":"BYTES"`},
 	{regexp.MustCompile(`"detail":"[A-Za-z0-9+/=]{40,}"`), `"detail":"BYTES"`},
@@ -50,6 +51,8 @@ func TestHTTPTranscripts(t *testing.T) {
 	s.byAuthority(meterkind.MeterDefine, &meterkind.MeterBody{
 		Name: "prompt_tokens", Version: 1, Unit: "token", Aggregation: meterkind.Sum, Kind: "prompt", Property: "tokens", GroupBy: []string{"model"},
 	})
+	s.byAuthority(meterkind.MeterDefine, &meterkind.MeterBody{Name: "request", Version: 1, Unit: "request", Aggregation: meterkind.Count, Kind: "request", GroupBy: []string{"route"}})
+	s.byAuthority(meterkind.MeterDefine, &meterkind.MeterBody{Name: "tokens", Version: 1, Unit: "token", Aggregation: meterkind.Sum, GroupBy: []string{"model"}})
 	files, err := filepath.Glob("testdata/http/*.txt")
 	if err != nil || len(files) == 0 {
 		t.Fatalf("transcripts: got %v, %v, want some", files, err)

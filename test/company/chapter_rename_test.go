@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/creto-systems/creto/test/fakes/wiki"
+	fakewiki "github.com/creto-systems/creto/test/fakes/wiki"
 )
 
 // teamIsRenamed: the contractors may use only Claude and the wiki, whose calls need a second person.
@@ -31,7 +31,7 @@ func teamIsRenamed(t *testing.T, c *company) {
 	request := cora.awaitPendingRequest(t)
 	wantText(t, cora.browser.Get(t, c.console("/approvals/"+request)).Body, "another person must decide")
 	cal.decide(t, request, "approve")
-	wantText(t, answer(), wiki.AnswerFor(wikiKey))
+	wantText(t, answer(), fakewiki.AnswerFor(wikiKey))
 
 	// The handbook's entry has the wiki's URL. Cora confirms its call alone, and the record says so.
 	from := time.Now().UTC().Format(time.RFC3339Nano)
@@ -39,7 +39,7 @@ func teamIsRenamed(t *testing.T, c *company) {
 	wantText(t, o.try(t, "setup", "creto.yaml", "--yes").stderr, "is the same server as wiki but needs no second person")
 	answer = cora.runClaude(t).startMCPCall(t, "handbook", "whoami")
 	cora.decide(t, cora.awaitPendingRequest(t), "approve")
-	wantText(t, answer(), wiki.AnswerFor(wikiKey))
+	wantText(t, answer(), fakewiki.AnswerFor(wikiKey))
 	o.authority.creto(t, "audit", "controls", "--from", from, "--out", "second-entry")
 	wantOnlyRows(t, o.authority.path("second-entry/escapes.csv"), "person operation cause rules", "", "cora@example.com|mcp.handbook.whoami|owner-confirmed|setup-mcp-wiki")
 
