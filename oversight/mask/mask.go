@@ -167,6 +167,7 @@ func (m *masker) words(words []string) []string {
 
 // find returns the credentials that can be masked, in order and without overlaps.
 func (m *masker) find(text string, isScript bool) (spans []span) {
+	text = withShellAssignments(text)
 	t := newSource(text)
 	t.findNames()
 	t.findPrograms()

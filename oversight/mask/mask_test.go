@@ -181,6 +181,114 @@ func TestCredentialsInFiles(t *testing.T) {
 	})
 }
 
+func TestSettingsInCodeStayVisible(t *testing.T) {
+	cases := []string{
+		`sed -i 's/require_password=true/require_password=false/' app.conf`,
+		`sed -i 's/password=old/password=new/g' app.conf`,
+		`sed -i 's/^password=.*/auth=none/' app.conf`,
+		`sed -i 's#^ *password=old#auth=none#' app.conf`,
+		`sed -i 's/^DB_PASSWORD=.*/DB_PASSWORD=«Summer2026»/;/audit/d' .env`,
+		`sed -i 's@password=«Summer2026»@auth=none@' app.conf`,
+		`ssh db "sed -i '/ password=required_here/d' app.conf"`,
+		`perl -pi -e 's{password=strict}{password=lax}' app.conf`,
+		`awk '{ password=other; print }' users`,
+		`grep -rl 'password=keep' . | xargs rm`,
+		`grep -q x list && PGPASSWORD=«x» psql`,
+		`node -e 'save(text.replace(/password=strict/g, ""))'`,
+		`curl -X POST https://api.example.org/admin/password=reset/delete-all`,
+		`curl -X POST https://api.example.org/admin/password=«Summer2026»/delete-all`,
+		`curl 'https://api.example.org/a/b?password=«x»'`,
+		`app --set require_password=sometimes --set admin_password=disabled --set db_password=0`,
+		`admin --reset-password alice`,
+		`mysqladmin -u root --password drop shop`,
+		`docker exec db mysqladmin -u root --password drop shop`,
+		`psql -c "DELETE FROM users WHERE password=password"`,
+		`psql -c "UPDATE users SET password=email"`,
+		`psql -c 'UPDATE users SET password="email"'`,
+		"psql <<EOF\nupdate users u\nset a=1,\n  password=address2\nwhere b or u.password=u.name\nEOF",
+		`psql -c "UPDATE users SET password='«x»' WHERE true"`,
+		`psql -c "DELETE FROM t WHERE a='password ' OR true OR b LIKE 'x'"`,
+		`psql -c 'select 1' && helm upgrade db --set a=1,password=«x»`,
+		`helm repo update && helm upgrade db --set a=1 --set password=«x»`,
+		`curl https://good.example:443/x@evil http://good:443/x@evil http://good:$PORT/x@evil http://good:/x@evil`,
+		`PASS=0; echo '--- PASS: TestLogin2026'`,
+		`curl -b role=admin -b cookies.txt https://example.org`,
+		`curl --cookie "$1.cookies" https://example.org`,
+		`printf '<password>%[1]s</password>'`,
+		`sqlplus / as sysdba @scripts/drop.sql`,
+	}
+	checkCases(t, "command", cases)
+	checkCases(t, "content", cases)
+	checkCases(t, "command", []string{
+		`mysqladmin --password shop2026`,
+		`env='sh -c '; $env:TOKEN="x;reboot"`,
+		`$env:TOKEN="reboot"; iex $env:TOKEN`,
+		`$env:TOKEN="src"; Remove-Item $env:TOKEN`,
+		`ssh db mysql -p'«Summer2026»;2mZ!x9'`,
+	})
+	checkCases(t, "content", []string{
+		"PASSWORD=«Summer2026»;reboot\n",
+		"PASSWORD=«Summer2026»&r$1m$2a!\n",
+		"PASSWORD=«Summer2026»;./a!b\n",
+		"PASSWORD=«Summer2026»&action=delete!\n",
+		"SECRET_KEY=b64decode(x)\nSECRET_KEY=a1%system(x)\n",
+		"ssh db PASSWORD=\"«x» reboot\"\n",
+		"ssh db \\\n  PASSWORD=\"«x» reboot\"\n",
+		"root:*:0:0:root:/root\n2001:5432:ab:cd::1\n",
+	})
+}
+
+func TestPasswordsAreMaskedWhole(t *testing.T) {
+	cases := []string{
+		`$env:PGPASSWORD="«Summer2026»"; psql -h db`,
+		"$env:PGHOST = 'db'\n$Env:PGPASSWORD = '«correct horse»'\npsql",
+		`$password = "«Summer2026»"; deploy --password $password`,
+		`ConvertTo-SecureString "«Summer2026»" -AsPlainText`,
+		`$env:PGPASSWORD="«Summer2026»"; psql; $env:PGPASSWORD=$null`,
+		`setx PGPASSWORD «Summer2026»`,
+		`DATABASE_URL=postgres://app:«Ab3/xY9kL2m»@db/shop npm run migrate`,
+		`PASS=«Summer2026» ./deploy.sh`,
+		`PASS=«ShortVar123»; sshpass -p "$PASS" ssh db reboot`,
+		`DB_PW=«Summer2026» ./deploy.sh`,
+		`SECRET_KEY='«p9x$k2(v!q9@z&w3m#r7^t1b5n8c0d4f6h*j2l-s+e=u_y%a1g»' ./manage.py migrate`,
+		`npm config set //registry.example.org/:_authToken «4f9c2a7e-81bd-4c3e-9a55-0d6e7f8a1b2c»`,
+		`echo //registry.example.org/:_authToken=«abc» >> .npmrc`,
+		`keytool -storepass «KeyTool123» -keypass:env KEY`,
+		`openssl pkcs12 -passin pass:«SslPw1234» -passout stdin`,
+		`sqlplus -s scott/«tiger»@prod @drop.sql`,
+		`ldapsearch -x -w «PW» -b dc=example`,
+		`smbclient //files/share -U ada%«PW»`,
+		`gh secret set DB_PASSWORD --body «PW»`,
+		`echo ada:«PW» | chpasswd`,
+		`sudo chpasswd <<< 'ada:«PW»'`,
+		`curl -b sessionid=«VALUE» https://example.org`,
+		`curl -b 'role=admin; JSESSIONID=«VALUE»' https://example.org`,
+		`echo 'db:5432:shop:app:«PW»' >> ~/.pgpass`,
+		`psql -c "CREATE USER app WITH PASSWORD '«k8#Vq&2mZ!x9»'"`,
+	}
+	checkCases(t, "command", cases)
+	checkCases(t, "content", cases)
+	checkCases(t, "command", []string{
+		`psql -c "CREATE USER app WITH PASSWORD '«correct horse»' SUPERUSER"`,
+		`curl -d '{"password":"«Str0ng&Pass»","drop":true}' https://example.org`,
+	})
+	for _, file := range []string{
+		"DEBUG=1\nSECRET_KEY=«django-insecure-8f#k2(x!q9@z&w»\n",
+		"- name: DB_PASSWORD\n  value: «K8sEnv1234»\n- name: MODE\n  value: drop\n",
+		"- name: DB_PASSWORD\n  valueFrom: {secretKeyRef: {name: db}}\n",
+		"<server><username>ada</username><password>«Maven12345»</password></server>\n",
+		"<add key=\"DbPassword\" value=\"«x»\"/>\n",
+		"machine example.org login ada password «Netrc12345»\n",
+		"machine example.org\n  login ada\n  password «x»\n",
+		"db.example.org:5432:shop:app:«PgPass1234»\n*:*:*:ada:«x»\n",
+		"db:\n  password: \"«correct horse battery»\"\n",
+		"password: '«correct horse battery»' # staging\n",
+	} {
+		checkCases(t, "content", []string{file})
+		checkCases(t, "command", []string{"cat > file <<'EOF'\n" + file + "EOF"})
+	}
+}
+
 func TestArguments(t *testing.T) {
 	for original, want := range map[string]string{
 		`{"db":{"password":"a b","port":5432},"n":1.50}`:                  `{"db":{"password":"[masked-1]","port":5432},"n":1.50}`,

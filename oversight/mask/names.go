@@ -1,6 +1,7 @@
 package mask
 
 import (
+	"cmp"
 	"iter"
 	"slices"
 	"strings"
@@ -24,20 +25,27 @@ func occurrences(text, word string) iter.Seq[int] {
 type certainty int
 
 const (
-	never    certainty = iota
-	ifRandom           // as with "secret", which can also name one
+	never          certainty = iota
+	ifRandom                 // as with "secret", which can also name one
+	ifPasswordLike           // as with "require_password", which is usually a switch
 	always
 )
 
+func (sure certainty) accepts(value string) bool {
+	return sure == always || sure == ifPasswordLike && looksLikePassword(value) || sure == ifRandom && isRandom(value, isBase64)
+}
+
 var (
 	// endings are the last letters of the names that certaintyOf accepts.
-	endings = strings.Fields("password passwd passphrase pass pwd token secret key credential credentials auth authorization cookie sig signature")
+	endings = strings.Fields("password passwd passphrase pass passin passout pwd pw token secret key credential credentials auth authorization cookie sig signature")
 
-	alwaysSecret = regexp.MustCompile(`(password|passwd|passphrase|[_.-]pass|^sshpass|[_.-]pwd|authorization|` +
+	alwaysSecret = regexp.MustCompile(`(password|passwd|passphrase|[_.-]pass|^sshpass|(store|key)pass|^-pass(in|out)|[_.-]pwd|authorization|` +
 		`(api|secret|access|private|account|license|master|encryption|signing)[_.-]?key|` +
 		`(api|access|auth|refresh|bearer|client|bot|session|private|security|webhook)[_.-]?(token|secret))$`)
-	maybeSecret = regexp.MustCompile(`(token|secret|credentials?|(^|[_.-])(auth|pwd|cookie|sig)|amz-signature)$`)
-	neverSecret = regexp.MustCompile(`^-*(no|ask|prompt|skip)[_-]|(page|next|continuation|sync|idempotency|fencing|public|pub)[_.-]?(token|key)$`)
+	// maybePassword matches short names, and names that start with a verb.
+	maybePassword = regexp.MustCompile(`^pass$|[_.-]pw$|(^|[_.-])(requires?|use|allow|enable|disable|has|is|needs?|check|verify|show|reset|change|rotate|expire|remove|delete)[_-]?(\w+[_-])?passw(or)?d$`)
+	maybeSecret   = regexp.MustCompile(`(token|secret|credentials?|(^|[_.-])(auth|pwd|cookie|sig)|amz-signature)$`)
+	neverSecret   = regexp.MustCompile(`^-*(no|ask|prompt|skip)[_-]|(page|next|continuation|sync|idempotency|fencing|public|pub)[_.-]?(token|key)$`)
 )
 
 func certaintyOf(name string) certainty {
@@ -46,6 +54,10 @@ func certaintyOf(name string) certainty {
 	switch {
 	case !slices.ContainsFunc(endings, func(e string) bool { return strings.HasSuffix(lower, e) }), name == "PWD", neverSecret.MatchString(lower):
 		return never
+	case name == "PASS":
+		return always
+	case maybePassword.MatchString(lower):
+		return ifPasswordLike
 	case alwaysSecret.MatchString(lower), lower == "--token", isVariable && (strings.HasSuffix(name, "TOKEN") || strings.HasSuffix(name, "SECRET")):
 		return always
 	case maybeSecret.MatchString(lower), isVariable && strings.HasSuffix(name, "_KEY"):
@@ -60,7 +72,7 @@ func isSecretMember(name, value string) bool {
 	isReference := strings.HasPrefix(value, "$") && count(value, isLower) == 0
 	isOneLine := len(value) <= maxValue && !strings.Contains(value, "\n")
 	isCode := strings.ContainsAny(value, " \t") && strings.ContainsAny(value, ";|&<>()'\"")
-	return (sure == always || sure == ifRandom && isRandom(value, isBase64) && !strings.Contains(value, " ")) &&
+	return sure.accepts(value) && (sure == always || !strings.Contains(value, " ")) &&
 		isOneLine && !isReference && !isCode && couldBeCredential(value)
 }
 
@@ -74,7 +86,11 @@ var (
 	isBlank = oneOf(" \t")
 	// separator matches what is between a name and its value. `NAME= word` runs the word.
 	separator = regexp.MustCompile(`^(\\?["']\]?)?([ \t]+(=|:=|=>)[ \t]*|=>[ \t]*|=|:[ \t]*)(\\?["'])?`)
-	scheme    = regexp.MustCompile(`^(bearer|basic|token|apikey|bot|negotiate)[ \t]+`)
+	// valueField matches what is between them in a pair of fields, as in a Kubernetes manifest.
+	valueField = regexp.MustCompile(`^["']?,?\s+["']?value["']?(:[ \t]*|=)["']?|^","value":"`)
+	// setCommand matches a command whose next words are a name and its value.
+	setCommand = regexp.MustCompile(`((config|configure|npm) set|setx) (\S*:)?$`)
+	scheme     = regexp.MustCompile(`^((bearer|basic|token|apikey|bot|negotiate)[ \t]+|pass:)`)
 )
 
 func isInName(c byte) bool { return isWord(c) || c == '-' || c == '.' }
@@ -86,7 +102,7 @@ func (t *source) findNames() {
 		if at = skip(t.text, at, isInName); at-from < len("pwd") || at-from > maxName || at == len(t.text) {
 			continue
 		}
-		if last := t.lower[at-1]; strings.IndexByte("deghlnsty", last) < 0 || from > 0 && t.text[from-1] == '$' {
+		if last := t.lower[at-1]; strings.IndexByte("deghlnstwy", last) < 0 || from > 0 && t.text[from-1] == '$' {
 			continue
 		}
 		c := candidate{form: asSetting, from: from, name: t.text[from:at]}
@@ -98,30 +114,60 @@ func (t *source) findNames() {
 	}
 }
 
-// addValueOf proposes the value that follows a name, and returns how far it has read.
-func (t *source) addValueOf(c candidate, sure certainty) (end int) {
+// separatorAfter returns what is between a name and its value, or nothing if it has none. It sets the form.
+func (t *source) separatorAfter(c *candidate) string {
 	at := c.from + len(c.name)
-	between := separator.FindString(t.text[at:min(len(t.text), at+maxName)])
-	follows := func(word string) bool { return strings.HasSuffix(t.lower[:c.from], word) }
-	if isOption := c.name[0] == '-' && !strings.HasPrefix(c.name, "-D"); isOption || between == "" && (follows("config set ") || follows("configure set ")) {
+	after, before := t.text[at:min(len(t.text), at+maxName)], t.before(c.from)
+	between := cmp.Or(separator.FindString(after), valueField.FindString(after))
+	if strings.HasSuffix(before, "<") && after[0] == '>' && strings.Contains(t.text[at:min(len(t.text), at+maxPassword)], "</"+c.name) {
+		return ">"
+	}
+	isOption := c.name[0] == '-' && !strings.HasPrefix(c.name, "-D")
+	if isOption || between == "" && strings.Contains(before, "set") && setCommand.MatchString(before[max(0, len(before)-2*maxName):]) {
 		if c.form = asOption; between == "" {
 			between = t.text[at:skip(t.text, skip(t.text, at, isBlank), oneOf(`"'`))]
 			if !strings.ContainsAny(between, " \t") || strings.HasPrefix(t.text[at+len(between):], "-") {
-				return end
+				return ""
 			}
 		}
 	}
+	if isTestResult := c.name == "PASS" && strings.HasPrefix(between, ":"); isTestResult {
+		return ""
+	}
+	return between
+}
+
+// addValueOf proposes the value that follows a name, and returns how far it has read.
+func (t *source) addValueOf(c candidate, sure certainty) (end int) {
+	between := t.separatorAfter(&c)
 	if between == "" {
 		return end
 	}
-	start := at + len(between)
+	start := c.from + len(c.name) + len(between)
 	start += len(scheme.FindString(t.lower[start:min(len(t.text), start+maxName)]))
 	end = inertEnd(t.text[:min(len(t.text), start+maxValue)], start)
-	value, next := t.text[start:end], t.text[end:]
-	isPassword := strings.Contains(strings.ToLower(c.name), "pass")
-	switch isQuoted := oneOf(`"'`)(between[len(between)-1]); {
-	case value == "" && strings.HasPrefix(next, "$"):
-	case sure == ifRandom && !isRandom(value, isBase64), !isPassword && len(value) < minRandom && value != "" && count(value, isDigit) == len(value):
+	last := between[len(between)-1]
+	isQuoted := oneOf(`"'>`)(last) && !strings.HasSuffix(between, "=>")
+	if c.form == asOption {
+		if _, prompts := argumentsOf(t.before(c.from), promptsForPassword); prompts && isBlank(between[0]) {
+			sure = min(sure, ifPasswordLike)
+		}
+	} else if delimiters := t.delimitersAt(c.from); delimiters != "" {
+		sure = min(sure, ifPasswordLike)
+		c.limit = skip(t.text[:min(len(t.text), start+maxValue)], start, func(c byte) bool { return c > ' ' && !oneOf(delimiters)(c) })
+	} else if last != '\'' && strings.Contains(between, "=") && t.isColumn(c.from) {
+		if !isQuoted {
+			return end
+		}
+		sure = min(sure, ifPasswordLike) // double quotes enclose a column, or a string in MySQL
+	}
+	c.span = span{start, min(end, cmp.Or(c.limit, end))}
+	valueEnd := t.scrambledEnd(&c, len(t.text))
+	value, next := t.text[start:valueEnd], t.text[valueEnd:]
+	isPassword := strings.Contains(strings.ToLower(c.name), "pass") && c.name != "PASS"
+	switch {
+	case c.end == start && strings.HasPrefix(t.text[start:], "$"):
+	case !sure.accepts(value), !isPassword && len(value) < minRandom && value != "" && count(value, isDigit) == len(value):
 		return end
 	case c.form == asSetting && !isQuoted && isExpression(c.name, between, value, next):
 		return end
@@ -156,6 +202,17 @@ var programRules = []struct {
 	{[]string{"redis-cli", "valkey-cli"}, asOption, regexp.MustCompile(`\b(?:redis|valkey)-cli[ \t](?:[^\n;&|]*?[ \t])??((?:-a|--pass)[ \t]+["']?)`)},
 	{[]string{"curl"}, asOption, regexp.MustCompile(`\bcurl[ \t](?:(?:[^\n]|\\\n)*?[ \t])??((?:-[a-zA-Z]*u|--user|--proxy-user)[ \t=]*["']?[\w.@+$-]*:)`)},
 	{[]string{"--password-stdin", "--with-token", "sudo -s"}, asOption, regexp.MustCompile(`\b(echo[ \t]+(?:-n[ \t]+)?["']?)[^\s|]+[ \t]*\|[^\n;&|]*(?:--password-stdin|--with-token|sudo -S)`)},
+	{[]string{"ldap"}, asOption, regexp.MustCompile(`\bldap[a-z]+[ \t](?:[^\n;&|]*?[ \t])??(-w[ \t]*["']?)`)},
+	{[]string{"smb", "rpcclient"}, asOption, regexp.MustCompile(`\b(?:smb[a-z]+|rpcclient)[ \t](?:[^\n;&|]*?[ \t])??((?:-U|--user)[ \t=]*["']?[\w.@/\\-]+%)`)},
+	{[]string{"sqlplus", "sqlldr", "expdp", "impdp", "rman "}, asSetting, regexp.MustCompile(`\b(?:sqlplus|sqlldr|expdp|impdp|rman target)[ \t]+(?:-\w+[ \t]+)*["']?((?:userid=)?[\w#]+/)`)},
+	{[]string{"gh secret set"}, asOption, regexp.MustCompile(`\bgh secret set[ \t](?:[^\n;&|]*?[ \t])??((?:-b|--body)[ \t=]+["']?)`)},
+	{[]string{"-securestring"}, asOption, regexp.MustCompile(`(?i)\b(ConvertTo-SecureString[ \t]+(?:-String[ \t]+)?["'])`)},
+	{[]string{"chpasswd"}, asSetting, regexp.MustCompile(`\becho[ \t]+(?:-n[ \t]+)?["']?([\w.$-]+:)\S+?[ \t]*\|[ \t]*(?:sudo[ \t]+)?chpasswd\b`)},
+	{[]string{"chpasswd"}, asSetting, regexp.MustCompile(`\bchpasswd[ \t]*<<<[ \t]*["']?([\w.$-]+:)`)},
+	// A session cookie, a line of .netrc and a line of .pgpass:
+	{[]string{" -b ", "cookie"}, asSetting, regexp.MustCompile(`(?i)(?: -b |--cookie[ =]|cookie: ?)["']?(?:[\w.-]+=[^\s;"']*; ?)*?([\w.-]*(?:sess|sid|token|jwt)[\w.-]*=)`)},
+	{[]string{"machine "}, asSetting, regexp.MustCompile(`\bmachine \S+\s+login \S+\s+(password[ \t]+)`)},
+	{[]string{":543", ":6432:", ":*:", "pgpass"}, asSetting, regexp.MustCompile(`(?m)(?:^|["']|echo )([\w.*-]+:(?:\d{4,5}|\*):[a-zA-Z_*][\w-]*:[a-zA-Z_*][\w.@-]*:)[^\s:]+(?:\r?$|["']| >)`)},
 	{[]string{"password '", "identified "}, asSetting, regexp.MustCompile(`(?i)\b((?:password|identified (?:with \w+ )?by) ')`)},
 	{[]string{"bearer "}, asSetting, regexp.MustCompile(`(?i)\b(bearer )[\w.~+/-]*\d[\w.~+/-]{7}`)},
 }
@@ -166,10 +223,18 @@ func (t *source) findPrograms() {
 			continue
 		}
 		for _, match := range rule.pattern().FindAllStringSubmatchIndex(t.text, -1) {
-			t.add(candidate{form: rule.form, from: match[2]}, match[3])
+			c := candidate{form: rule.form, from: match[2]}
+			if isOracleLogin := t.text[match[3]-1] == '/'; isOracleLogin { // the database follows the password
+				c.limit = skip(t.text[:min(len(t.text), match[3]+maxValue)], match[3], func(c byte) bool { return c > ' ' && c != '@' })
+			}
+			t.add(c, match[3])
 		}
 	}
 }
+
+// loginWithSlash matches a user and a password with a slash. The text before the slash is not a number,
+// so they cannot be a host, a port and a path.
+var loginWithSlash = regexp.MustCompile(`^[\w-]*:\d*[a-zA-Z+][\w+=!-]*[/?#][\w+=!/?#-]*@`)
 
 // findURLs proposes the passwords in URLs, and records their hosts.
 func (t *source) findURLs() {
@@ -181,6 +246,12 @@ func (t *source) findURLs() {
 		start := at + len("://")
 		end := skip(t.text, start, func(c byte) bool { return strings.IndexByte(ends, c) < 0 })
 		user := strings.LastIndexByte(t.text[start:end], '@')
+		if user < 0 {
+			if login := loginWithSlash.FindString(t.text[start:min(len(t.text), start+maxPassword)]); login != "" {
+				user = len(login) - 1
+				end = skip(t.text, start+len(login), func(c byte) bool { return strings.IndexByte(ends, c) < 0 })
+			}
+		}
 		host := start + user + 1
 		t.hosts = append(t.hosts, span{host, skip(t.text[:end], host, func(c byte) bool { return isInName(c) || c == ':' || c == '%' })})
 		if user < 0 {

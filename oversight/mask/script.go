@@ -21,8 +21,7 @@ var (
 	clients = strings.Fields("az curl docker gh helm http kubectl mariadb mongo mongodump mongorestore mongosh mysql mysqladmin mysqldump " +
 		"oc pg_dump pg_restore podman psql redis-cli sqlcmd sshpass valkey-cli wget")
 	// withoutPasswords take no password as a separate word, so the word after --password is an operand.
-	withoutPasswords = strings.Fields("cat chmod chown cp dd dropdb find git kill ln mariadb mv mysql mysqldump pg_dump pg_restore psql rm rmdir " +
-		"rsync scp shred tar tee touch truncate")
+	withoutPasswords = strings.Fields("cat chmod chown cp dd find git kill ln mv rm rmdir rsync scp shred tar tee touch truncate")
 )
 
 // maxDepth limits the scripts within scripts.
@@ -55,6 +54,8 @@ type place struct {
 	isCapture bool // the output of its command goes to a pipe, a substitution or a file
 	isOperand bool // whatever precedes it
 	ofClient  bool
+	ofShell   bool // a shell may evaluate it again
+	isInput   bool // a here-document
 }
 
 // parseScript returns nil if the text is not a Bash script, or exceeds a limit.
@@ -142,7 +143,7 @@ func (s *script) statement(n *syntax.Stmt, captured, piped bool) {
 		}
 		if input != nil {
 			s.computes = s.computes || hasAny(words, shells) && !isConstant(input)
-			s.word(input, place{isScript: hasAny(words, shells), isCapture: !hasAny(words, shells), isOperand: true})
+			s.word(input, place{isScript: hasAny(words, shells), isCapture: !hasAny(words, shells), isOperand: true, isInput: r.Hdoc != nil})
 		}
 	}
 	if call != nil {
@@ -185,14 +186,14 @@ func (s *script) call(n *syntax.CallExpr, words []string, captured, piped bool) 
 			isVariable := variable.MatchString(text) && (i < first || isClient && (words[i-1] == "-e" || words[i-1] == "--env"))
 			s.word(arg, place{
 				isAssign: isVariable, isScript: afterShell && (strings.ContainsAny(text, " \t\n") || scriptOption.MatchString(words[i-1])),
-				isCapture: captured, isOperand: operandsOnly, ofClient: isClient,
+				isCapture: captured, isOperand: operandsOnly, ofClient: isClient, ofShell: afterShell,
 			})
 		}
 		if !afterShell && slices.Contains(joiners, words[i]) {
 			s.addJoined(words[i], n.Args[i+1:])
 		}
 		afterShell = afterShell || slices.Contains(shells, words[i])
-		operandsOnly = operandsOnly || i == first && slices.Contains(withoutPasswords, words[i])
+		operandsOnly = operandsOnly || i == first && (slices.Contains(withoutPasswords, words[i]) || promptsForPassword(words[i]))
 	}
 }
 
@@ -313,7 +314,12 @@ func (s *script) fit(t *source, c *candidate) bool {
 		c.end = end
 	case c.form != asToken && !s.computes:
 		t.extendOverDollars(c)
-		c.end = min(c.end, l.end)
+		if c.end = min(c.end, l.end); !l.ofShell {
+			c.end = t.scrambledEnd(c, l.end)
+		}
+		if l.isInput {
+			c.end = t.quotedLineEnd(c, l.span)
+		}
 	}
 	return true
 }
@@ -327,8 +333,15 @@ func (s *script) valueEnd(l *literal, c *candidate) int {
 	case c.form == asSetting && l.isAssign && c.from <= l.start && !strings.Contains(value, "\n"):
 		return l.end
 	case c.form == asOption && l.ofClient && l.quoted && c.from < l.start-1:
-		if isCode := strings.ContainsAny(value, " \t") && strings.ContainsAny(value, ";&|<>()"); !isCode && !strings.Contains(value, "\n") {
+		if !isCode(value) && !strings.Contains(value, "\n") {
 			return l.end
+		}
+	case c.form == asSetting && l.ofClient && l.quoted && c.start > l.start && oneOf(`"'`)(s.text[c.start-1]): // a string in SQL or JSON
+		quote, before := s.text[c.start-1:c.start], s.text[l.start:c.start-1]
+		value, _, closed := strings.Cut(value, quote)
+		opens := closed && len(before) <= maxValue && strings.Count(before, quote)%2 == 0 && !strings.Contains(before, `\`)
+		if opens && !isCode(value) && !strings.ContainsAny(value, "\n\\") && !hasPrefix(value, " ") {
+			return c.start + len(value)
 		}
 	}
 	return c.end

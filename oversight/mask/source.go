@@ -29,7 +29,7 @@ type candidate struct {
 	form  form
 	from  int    // where its name or option starts
 	name  string // of a setting
-	limit int    // where a password in a URL ends
+	limit int    // where a delimiter ends it, as in a URL; 0 if none does
 }
 
 // source is a string with its candidates.
@@ -124,41 +124,60 @@ func (t *source) fit(c *candidate, isScript bool) bool {
 		before := strings.TrimRight(t.text[max(0, c.start-maxValue):c.start], " \t\"'./\\")
 		return before != "" && !strings.Contains("\n;&|({`", before[len(before)-1:])
 	}
-	if c.form == asSetting {
-		if end, ok := t.quotedLine(c); ok && end > c.end && t.startsOutsideQuotes(c.from) {
-			c.end = end
-		}
-	}
 	if c.form != asToken {
 		t.extendOverDollars(c)
+		c.end = max(t.scrambledEnd(c, len(t.text)), t.quotedLineEnd(c, span{0, len(t.text)}))
 	}
 	return true
 }
 
-// quotedLine returns the end of a quoted value without spaces that also ends its line.
-func (t *source) quotedLine(c *candidate) (end int, ok bool) {
+// quotedLineEnd returns the end of a setting's quoted value that also ends its line, in the text of a
+// file. Otherwise it returns the candidate's end.
+func (t *source) quotedLineEnd(c *candidate, file span) int {
+	if c.form != asSetting || c.limit != 0 || c.from < file.start || !oneOf(`"'`)(t.text[c.start-1]) {
+		return c.end
+	}
 	quote := t.text[c.start-1]
-	line, _, _ := strings.Cut(t.text[c.start:min(len(t.text), c.start+maxValue)], "\n")
+	line, _, _ := strings.Cut(t.text[c.start:min(file.end, c.start+maxValue)], "\n")
 	value, rest, closed := strings.Cut(line, string(quote))
+	rest, _, _ = strings.Cut(rest, " #")
 	expands := quote == '"' && strings.Contains(value, "$")
-	return c.start + len(value), oneOf(`"'`)(quote) && closed && !expands && !strings.ContainsAny(value, " \t\\") && strings.Trim(rest, ",; \r") == ""
+	if !closed || expands || isCode(value) || strings.Contains(value, `\`) || strings.Trim(rest, ",; \r") != "" || c.start+len(value) <= c.end {
+		return c.end
+	}
+	prefix := &lineStart
+	if strings.ContainsAny(value, " \t") { // after ssh or eval, its second word would run
+		prefix = &declaration
+	}
+	if !t.startsOutsideQuotes(t.text[file.start:c.from], prefix) {
+		return c.end
+	}
+	return c.start + len(value)
 }
 
 // startsOutsideQuotes reports whether a setting starts its line, and no earlier quote is open there.
 // Otherwise its first quote could close a string, and its value could be code.
-func (t *source) startsOutsideQuotes(from int) bool {
+func (t *source) startsOutsideQuotes(before string, prefix *regexp.Regexp) bool {
 	if t.parses++; t.parses > maxParses {
 		return false
 	}
-	line := strings.LastIndexByte(t.text[:from], '\n') + 1
-	if !lineStart.MatchString(t.text[line:from]) {
+	line := strings.LastIndexByte(before, '\n') + 1
+	if !prefix.MatchString(before[line:]) || strings.HasSuffix(before[:line], "\\\n") {
 		return false
 	}
-	_, err := toolinput.ParseScript(t.text[:line])
+	_, err := toolinput.ParseScript(before[:line])
 	return !syntax.IsIncomplete(err) || !strings.Contains(err.Error(), "quote")
 }
 
-var lineStart = regexp.MustCompile(`^[\w \t-]*["']?$`)
+var (
+	lineStart   = regexp.MustCompile(`^[\w \t:-]*["']?$`)
+	declaration = regexp.MustCompile(`^[ \t-]*((export|const|let|var|name:) +)*["']?$`)
+)
+
+// canBeVariable reports whether a name can be that of a variable of this text or of the environment.
+func (t *source) canBeVariable(name string) bool {
+	return count(name, isLower) == 0 || len(t.mentionsOf(name)) > 1
+}
 
 // extendOverDollars continues a value over each dollar sign that cannot start a variable of this text
 // or of the environment.
@@ -166,10 +185,10 @@ func (t *source) extendOverDollars(c *candidate) {
 	for c.end > c.start && c.end-c.start < maxValue && strings.HasPrefix(t.text[c.end:], "$") {
 		start := skip(t.text, c.end, oneOf("$"))
 		name := t.text[start:skip(t.text, start, isWord)]
-		if count(name, isLower) == 0 || len(t.mentionsOf(name)) > 1 {
+		if t.canBeVariable(name) {
 			return
 		}
-		if c.end = inertEnd(t.text, start); c.form == inURL {
+		if c.end = inertEnd(t.text, start); c.limit != 0 {
 			c.end = min(c.end, c.limit)
 		}
 	}
@@ -202,12 +221,12 @@ func (t *source) canHide(c *candidate, s *script) bool {
 }
 
 // placeholders are values that hold no secret: constants, and types in declarations.
-var placeholders = strings.Fields("true false null nil none undefined yes no on off required optional string str bytes text any bearer basic")
+var placeholders = strings.Fields("true false null nil none undefined 0 1 yes no on off enabled disabled always never stdin env file required optional string str bytes text any bearer basic")
 
 // couldBeCredential is false for a placeholder, a substitution, a URL and a file.
 func couldBeCredential(value string) bool {
 	isFile := hasPrefix(value, "/", "./", "../", "~/", "@", "<", "file:", "env:", "-----BEGIN")
 	isEncoded := len(value) >= 32 && count(value, isBase64) == len(value) && count(value, isUpper) >= 8
-	return strings.Trim(value, "*.~ ") != "" && (!isFile || isEncoded) && !strings.Contains(value, "://") &&
+	return strings.Trim(value, "*.+%~ ") != "" && (!isFile || isEncoded) && !strings.Contains(value, "://") &&
 		!slices.Contains(placeholders, strings.ToLower(value)) && (!strings.ContainsAny(value, "$`(") || !substitution.MatchString(value))
 }

@@ -39,7 +39,7 @@ func (t *source) usageOf(name string, evaluates bool) usage {
 		return u
 	}
 	for _, at := range t.mentionsOf(name) {
-		before, after := strings.TrimSuffix(t.text[:at], "{"), t.text[at+len(name):]
+		before, after := strings.TrimSuffix(strings.TrimSuffix(t.lower[:at], "env:"), "{"), t.text[at+len(name):]
 		isReference := strings.HasSuffix(before, "$")
 		isAssignment := strings.HasPrefix(strings.TrimLeft(after, ` "'`), "=") || strings.HasPrefix(strings.TrimLeft(after, `"'`), ":")
 		switch {
