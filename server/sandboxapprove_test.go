@@ -188,6 +188,9 @@ func TestApproveEgress(t *testing.T) {
 	}
 	connect.WaitMs = 0
 
+	// The erasure of a used request does not block the next one.
+	a.byAuthority(registry.KindErase, &registry.EraseBody{Index: first})
+
 	// A denial stands until the soft policies change.
 	third := ask("pending")
 	denial := &oversightkind.DecideBody{Choice: oversightkind.Deny, By: a.by(0)}

@@ -1,6 +1,7 @@
 package approvalapi
 
 import (
+	"crypto/sha256"
 	"fmt"
 	"slices"
 
@@ -8,6 +9,7 @@ import (
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/oversight"
 	"github.com/creto-systems/creto/oversight/kind"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
 const (
@@ -26,6 +28,17 @@ func (s *State) findPlain(p *proposal, key nhi.Digest) (request uint64, ok bool)
 		return found
 	})
 	return request, ok
+}
+
+// FindRequest returns the request that an agent opened for an action with an idempotency key, or 0. It
+// fails with a [Refusal] if the key cannot be used for the action.
+func (s *State) FindRequest(agent nhi.ID, action *cretov1.ApprovalAction, key string) (uint64, error) {
+	p, err := newProposal(agent, action)
+	if err != nil {
+		return 0, err
+	}
+	request, _, err := s.findRepeat(p, sha256.Sum256([]byte(key)), 0)
+	return request, err
 }
 
 // findRepeat returns the request that has a proposal's key and values, or else the key's next slot.

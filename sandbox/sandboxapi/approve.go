@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
-	"crypto/sha256"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -45,16 +44,13 @@ func (s *Service) approveEgress(ctx context.Context, req *cretov1.ApproveEgressR
 	}
 	presented, _ := s.cfg.Approvals.Token(ctx, nhi.ID(req.GetTenant())) // nil without one
 	var token *registry.Token
-	var key string
 	err := s.read(ctx, nhi.ID(req.GetTenant()), current, func(st *state) (err error) {
 		if token, err = s.egressToken(st, node, req.GetClaim(), presented); err != nil {
 			return err
 		}
-		action, err := egressAction(token.Agent, req)
-		if err != nil {
+		if err := checkEgressAction(token.Agent, req); err != nil {
 			return status.Error(codes.InvalidArgument, err.Error())
 		}
-		key = approvalKey(st, req.GetClaim(), action)
 		return nil
 	})
 	if err != nil {
@@ -63,7 +59,16 @@ func (s *Service) approveEgress(ctx context.Context, req *cretov1.ApproveEgressR
 	cfg := s.cfg.Approvals
 	cfg.Token = func(context.Context, nhi.ID) (*registry.Token, error) { return token, nil }
 	cfg.Caller = func(context.Context, nhi.ID) nhi.ID { return token.Agent }
-	return useApproval(ctx, approvalapi.New(cfg), req, key)
+	approvals := approvalapi.New(cfg)
+	var key string
+	err = approvals.Current(ctx, nhi.ID(req.GetTenant()), func(st *approvalapi.State) (err error) {
+		key, err = approvalKey(st, token.Agent, req)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	return useApproval(ctx, approvals, req, key)
 }
 
 // egressToken returns the token with which a sandbox on that node asks for approvals. That is the one
@@ -88,18 +93,22 @@ func (s *Service) egressToken(st *state, node nhi.ID, claim uint64, presented *r
 	return registry.ResolveToken(ledger.RegistryView(st), i.Session.Token, st.NextIndex())
 }
 
-func egressAction(agent nhi.ID, req *cretov1.ApproveEgressRequest) (*approval.Action, error) {
+func checkEgressAction(agent nhi.ID, req *cretov1.ApproveEgressRequest) error {
 	if req.GetAction() != kind.ActionConnect && req.GetAction() != kind.ActionRequest {
-		return nil, fmt.Errorf("the action must be %s or %s", kind.ActionConnect, kind.ActionRequest)
+		return fmt.Errorf("the action must be %s or %s", kind.ActionConnect, kind.ActionRequest)
 	}
 	action, err := approval.NewAction(agent, req.GetAction(), req.GetResource(), "", json.RawMessage(req.GetParameters()))
 	if err != nil {
-		return nil, err
+		return err
 	}
 	if fields, _ := action.Check(); fields[authz.KeySandbox] != int64(req.GetClaim()) || fields["host"] != req.GetResource() {
-		return nil, errors.New("the parameters must name the sandbox, and the resource as the host")
+		return errors.New("the parameters must name the sandbox, and the resource as the host")
 	}
-	return action, nil
+	return nil
+}
+
+func egressAction(req *cretov1.ApproveEgressRequest) *cretov1.ApprovalAction {
+	return &cretov1.ApprovalAction{Operation: req.GetAction(), Resource: req.GetResource(), Parameters: req.GetParameters()}
 }
 
 // maxEarlierPolicies is how many policy changes an open request of a sandbox can outlast.
@@ -109,35 +118,39 @@ const maxEarlierPolicies = 16
 // requests that were used or have ended undecided. A denial stands, so that a sandbox that retries
 // cannot wear its approvers down. A change of the soft policies or chains starts a new series, once
 // no request of an earlier one is open.
-func approvalKey(st *state, claim uint64, action *approval.Action) string {
-	current := oversight.CurrentPolicy(st)
-	if current.Index > claim {
-		for _, earlier := range oversight.PolicyHistory(st, current.Index-1, maxEarlierPolicies) {
-			if key, state := lastInSeries(st, claim, action, earlier); state == approval.StatePending || state == approval.StateApproved {
-				return key
+func approvalKey(st *approvalapi.State, agent nhi.ID, req *cretov1.ApproveEgressRequest) (string, error) {
+	current := oversight.CurrentPolicy(st.View)
+	if current.Index > req.GetClaim() {
+		for _, earlier := range oversight.PolicyHistory(st.View, current.Index-1, maxEarlierPolicies) {
+			key, state, err := lastInSeries(st, agent, req, earlier)
+			if err != nil || state == approval.StatePending || state == approval.StateApproved {
+				return key, err
 			}
-			if earlier.Index < claim {
+			if earlier.Index < req.GetClaim() {
 				break
 			}
 		}
 	}
-	key, _ := lastInSeries(st, claim, action, current)
-	return key
+	key, _, err := lastInSeries(st, agent, req, current)
+	return key, err
 }
 
 // lastInSeries returns the key and the state of a policy's request that is open or denied, or else the
 // key of a new one.
-func lastInSeries(st *state, claim uint64, action *approval.Action, policy *oversight.Policy) (string, approval.State) {
-	series, digest := authz.Bundle{Soft: policy.Bundle.Soft, Chains: policy.Bundle.Chains}.Digest(), action.Digest()
+func lastInSeries(st *approvalapi.State, agent nhi.ID, req *cretov1.ApproveEgressRequest, policy *oversight.Policy) (string, approval.State, error) {
+	series := authz.Bundle{Soft: policy.Bundle.Soft, Chains: policy.Bundle.Chains}.Digest()
 	for n := 0; ; n++ {
-		key := fmt.Sprintf("sandbox %d %x %d", claim, series, n)
-		id, ok := oversight.FindRequest(st.View, action.Agent, sha256.Sum256([]byte(key)), digest)
-		if !ok {
-			return key, 0
+		key := fmt.Sprintf("sandbox %d %x %d", req.GetClaim(), series, n)
+		id, err := st.FindRequest(agent, egressAction(req), key)
+		if _, usedUp := errors.AsType[*approvalapi.Refusal](err); usedUp { // as after the erasure of a request that ran
+			continue
+		}
+		if id == 0 || err != nil {
+			return key, 0, err
 		}
 		request, ok := oversight.GetApproval(st.View, id)
 		if ok && slices.Contains([]approval.State{approval.StatePending, approval.StateApproved, approval.StateDenied}, request.State) {
-			return key, request.State
+			return key, request.State, nil
 		}
 	}
 }
@@ -148,7 +161,7 @@ var errVoided = status.Error(codes.Aborted, "the policy keeps changing while the
 // useApproval opens or finds a request, waits for its decision, and claims and reports an approval.
 func useApproval(ctx context.Context, approvals *approvalapi.Service, req *cretov1.ApproveEgressRequest, key string) (*cretov1.ApproveEgressResponse, error) {
 	tenant := req.GetTenant()
-	action := &cretov1.ApprovalAction{Operation: req.GetAction(), Resource: req.GetResource(), Parameters: req.GetParameters()}
+	action := egressAction(req)
 	opened, err := approvals.RequestApproval(ctx, &cretov1.RequestApprovalRequest{Tenant: tenant, Action: action, IdempotencyKey: key})
 	if err != nil {
 		return nil, err
