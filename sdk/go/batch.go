@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"time"
 
 	"github.com/creto-systems/creto/meter/dimension"
@@ -16,8 +17,9 @@ import (
 var ErrBatchFull = errors.New("batch is full")
 
 const (
-	// maxBatchTotal limits payloads and addenda together. It leaves room for verdicts in a command.
-	maxBatchTotal = 192 << 10
+	// maxUsageTotal limits payloads and addenda together where the batch makes the addenda itself. It
+	// leaves room for verdicts in a command.
+	maxUsageTotal = 192 << 10
 	// sealingOverhead is the estimated size of an addendum's wrapped key, nonce and tag.
 	sealingOverhead = 160
 	// declaredTimeout limits how long AddUsage waits for the declared dimensions.
@@ -46,6 +48,11 @@ func (b *Batch) Len() int { return len(b.payloads) }
 
 // Add puts one event into the batch. The error is ErrBatchFull if it does not fit; nothing is added then.
 func (b *Batch) Add(kind string, body []byte, opts ...EventOption) error {
+	return b.add(kind, body, opts, math.MaxInt)
+}
+
+// add is Add with a limit on payloads and addenda together, which the first event can exceed.
+func (b *Batch) add(kind string, body []byte, opts []EventOption, maxTotal int) error {
 	if len(b.payloads) >= nhi.MaxBatch {
 		return ErrBatchFull
 	}
@@ -59,7 +66,7 @@ func (b *Batch) Add(kind string, body []byte, opts ...EventOption) error {
 	}
 	room := nhi.MaxBatchBytes - b.bytes
 	if len(b.payloads) > 0 {
-		room = min(room, maxBatchTotal-b.bytes-sealed)
+		room = min(room, maxTotal-b.bytes-sealed)
 	}
 	payload, err := b.agent.number(d, room)
 	if err != nil {
@@ -90,7 +97,7 @@ func (b *Batch) AddUsage(body kind.UsageBody, opts ...EventOption) error {
 	if err != nil {
 		return err
 	}
-	return b.Add(kind.Usage, raw, opts...)
+	return b.add(kind.Usage, raw, opts, maxUsageTotal)
 }
 
 // Sign signs the events and empties the batch. What it returns can be sent, and sent again, with Agent.Send.
