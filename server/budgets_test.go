@@ -150,10 +150,11 @@ func TestBudgetAdministration(t *testing.T) {
 		b.want(b.bot.token, "GET /accounts/"+b.bot.account.String()+"/quotas", "", 200)
 		b.want(b.bot.token, "GET /usage?to_time_ns=1", "", 200)
 		for _, route := range []string{
-			path, "/budgets?link_id=" + b.bot.link.String(), "/usage?to_time_ns=1&agent=" + b.bot.id.String(), "/accounts", "/meters/images",
+			path, "/budgets?link_id=" + b.bot.link.String(), "/usage?to_time_ns=1&agent=" + b.bot.id.String(), "/accounts",
 		} {
 			b.want(b.other.token, "GET "+route, "", 403)
 		}
+		b.want(b.other.token, "GET /meters/images", "", 200, "meter.name=images", "meter.description=", "meter.group_by.#=0")
 	}
 
 	held := b.want(b.bot.token, "POST /reservations", reservation("a", "5", "USD"), 200)

@@ -62,7 +62,7 @@ var memberRules = map[string]rule[*Member]{
 
 	cretov1.BudgetService_GetBudget_FullMethodName:  typed((*Member).getQuota),
 	cretov1.MeterService_GetQuota_FullMethodName:    typed((*Member).getQuota),
-	cretov1.CatalogService_GetMeter_FullMethodName:  nil, // Filter leaves what it takes to write an amount
+	cretov1.CatalogService_GetMeter_FullMethodName:  filtered[*Member], // Filter leaves what it takes to write an amount
 	cretov1.MeterService_QueryUsage_FullMethodName:  typed((*Member).queryUsage),
 	cretov1.MeterService_StreamUsage_FullMethodName: typed((*Member).queryUsage),
 

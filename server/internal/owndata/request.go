@@ -42,7 +42,7 @@ var rules = map[string]rule[Owner]{
 	cretov1.NameService_GetNames_FullMethodName:         typed(Owner.getNames),
 
 	cretov1.BudgetService_GetBudget_FullMethodName:   typed(Owner.getBudget),
-	cretov1.CatalogService_GetMeter_FullMethodName:   nil, // Filter leaves what it takes to write an amount
+	cretov1.CatalogService_GetMeter_FullMethodName:   filtered[Owner], // Filter leaves what it takes to write an amount
 	cretov1.MeterService_GetQuota_FullMethodName:     typed(Owner.getQuota),
 	cretov1.MeterService_QueryUsage_FullMethodName:   typed(Owner.queryUsage),
 	cretov1.MeterService_StreamUsage_FullMethodName:  typed(Owner.queryUsage),
