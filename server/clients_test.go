@@ -9,6 +9,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	meterkind "github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/test/lane"
 )
 
@@ -21,6 +22,7 @@ func TestPublishedClients(t *testing.T) {
 		lane.Missing(t, "CRETO_NODE_MODULES names no folder with their clients")
 	}
 	s := openShop(t, DevConfig{Nodes: 1})
+	s.byAuthority(meterkind.MeterDefine, &meterkind.MeterBody{Name: "om-tokens", Version: 1, Unit: "token", Aggregation: meterkind.Sum, GroupBy: []string{"model"}})
 	source, err := os.ReadFile("testdata/clients/clients.mjs")
 	if err != nil {
 		t.Fatal(err)

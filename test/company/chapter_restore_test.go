@@ -124,6 +124,7 @@ func everyHostIsLost(t *testing.T, c *company) {
 	for _, path := range strings.Fields(find(t, refused.stderr, `rm -f (.+)`)) {
 		expect.NoError(t, os.RemoveAll(path))
 	}
+	expect.NoError(t, os.RemoveAll(c.admin.path(".config/creto/heads"))) // so has the admin's
 
 	var lostCost int64
 	for id, call := range c.bills() {
