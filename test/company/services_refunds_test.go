@@ -93,7 +93,7 @@ func (s *services) paysEachRefundOnce(t *testing.T) {
 	d.pod = s.pod.with("CUSTOMER=soylent", "PAYMENTS_URL="+server.URL)
 
 	admin := s.admin
-	admin.change(t, "policy publish --soft soft.cedar")
+	admin.change(t, "policy publish --soft soft.cedar --remove daily --remove not-hooli --remove refunded")
 	publishSellingPrices(t, s.company, s.hireInto(t, "flora", "fin"), "refund-fees", refundPrices)
 	admin.change(t, "quota set refunds/customer:soylent refunds 7 --period day")
 	admin.change(t, "budget set customer:soylent 5USD/month")

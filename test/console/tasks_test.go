@@ -54,7 +54,7 @@ func (p *firstPath) startGateway(t *testing.T) string {
 	config, readyFile := p.path("gateway/gateway.yaml"), p.path("gateway/ready.json")
 	text, err := os.ReadFile(config)
 	check(t, err)
-	text = fmt.Appendf(text, "deployments: [{name: main, url: %q, provider: fake, context_window: 200000}]\n", fake.URL)
+	text = fmt.Appendf(text, "deployments: [{name: main, url: %q, provider: fake, context_window: 200000, fit_output: false}]\n", fake.URL)
 	check(t, os.WriteFile(config, text, 0o600))
 
 	log, err := os.Create(p.path("gateway/log"))

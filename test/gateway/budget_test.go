@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"fmt"
 	"net/http"
 	"os"
 	"strconv"
@@ -171,7 +172,7 @@ func delegationLinksLimitAgents(t *testing.T, s *scenario) {
 		t.Helper()
 		link := s.run(t, append([]string{
 			"delegation", "create", "--to", a.name, "--scope", "inference.*:account:" + s.team.String(), "-q",
-			"--budget", moneyMeter + ":" + strconv.FormatInt(limit, 10) + ":total",
+			"--budget", fmt.Sprintf("%d.%09dUSD/total", limit/1e9, limit%1e9),
 		}, flags...)...)
 		var err error
 		a.link, err = nhi.ParseLinkID(link)

@@ -27,7 +27,7 @@ hosts: ["127.0.0.1:%d"]
 admins: [admin]
 prices: %q
 sign_in: {issuer: %q, client_id: creto, client_secret_file: secret}
-providers: [{name: p, provider: openai, url: "%s/v1", key_file: secret, guardrail: {url: %q, timeout: 1m}}]
+providers: [{name: p, provider: openai, url: "%s/v1", key_file: secret, guardrail: {url: %q, timeout: 1m, block_unchecked: []}}]
 mcp_servers: [{name: bank, url: %q, expose: [resources]}]
 node:
   console: {oidc: [{scim_token_file: %q}]}

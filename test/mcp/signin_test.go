@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"strings"
 	"testing"
 	"time"
 
@@ -34,7 +35,7 @@ func setUpCompany(t *testing.T, p *idp.Provider) (serverURL, revokeURL string) {
 	check(t, err)
 	d, port := &dev{bin: bin, dir: t.TempDir(), env: []string{"HOME=" + t.TempDir(), "CRETO_PASSPHRASE_FILE=key"}}, ports.Block(t)
 	for name, text := range map[string]string{
-		"key": "key", "wiki.key": "wiki-key", "prices.json": string(provider.PriceList()),
+		"key": "key", "wiki.key": wikiKey, "prices.json": string(provider.PriceList()),
 		"creto.yaml": fmt.Sprintf(`url: http://localhost:%d
 hosts: ["127.0.0.1:%d"]
 sign_in: {issuer: %q, client_id: %s, client_secret_file: %q}
@@ -98,9 +99,11 @@ func TestClientsSignInByURL(t *testing.T) {
 			cmd.Env = append(p.Env(name), "PATH="+filepath.Dir(node), "REVOKE_URL="+revokeURL, "PYTHONPATH="+filepath.Join(packages, "python"))
 			cmd.Stderr = t.Output()
 			out, err := cmd.Output()
-			if want := "browser\nBearer wiki-key\nBearer wiki-key\nrefreshed\n"; err != nil || string(out) != want {
+			if want := "browser\n" + strings.Repeat(wiki.AnswerFor(wikiKey)+"\n", 2) + "refreshed\n"; err != nil || string(out) != want {
 				t.Errorf("got %q, %v, want %q", out, err, want)
 			}
 		})
 	}
 }
+
+const wikiKey = "the-key-of-the-wiki"

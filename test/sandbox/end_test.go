@@ -93,7 +93,7 @@ func TestExhaustedQuotaStopsASandbox(t *testing.T) {
 	c := cluster(t)
 	// One second is left after the deposit of 30.
 	const limit = 31 * time.Second
-	agent := c.Agent(t, "--quota", kind.MeterWall+"=31000000000/month")
+	agent := c.Agent(t, "--quota", kind.MeterWall+"=31s/month")
 	s := agent.Create(t, creto.SandboxOptions{})
 	_, err := sleep(t, s).Wait()
 	wantReason(t, err, creto.ErrSandboxQuota)

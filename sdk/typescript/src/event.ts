@@ -103,11 +103,11 @@ export function signEvent(key: SigningKey, payload: Buffer, addendum?: Addendum)
 function hasDimensions(stored: Uint8Array, { dims, addendum }: Dimensions): boolean {
   const event = Fields.fromCbor(stored);
   const [body, digests] = [event.raw(12), event.raw(13)];
-  const logged = new Map<string, string>(body instanceof Map ? body.get(5) : undefined);
+  const logged = new Map(body instanceof Map ? (body.get(5) as Map<string, string> | undefined) : undefined);
   const omits = logged.delete(OMITTED);
   if (![...logged].every(([name, value]) => dims.get(name) === value)) return false;
   if (!omits) return [...dims.keys()].every((name) => name === OMITTED || logged.has(name));
-  return !Array.isArray(digests) || addendumDigest(addendum).equals(digests[0]); // a restore drops addenda
+  return !Array.isArray(digests) || addendumDigest(addendum).equals(digests[0] as Uint8Array); // a restore drops addenda
 }
 
 /** Reports whether a stored event and a new one have the same kind, agent, account and body. */

@@ -129,7 +129,7 @@ await browse(async (newPage) => {
   await page.getByText("allowed", { exact: true }).first().waitFor();
   await page.goto(url("models/show?model=maple-2"));
   await checkPage(page, "model-new");
-  await fill(page, { Input: "3", Output: "15" });
+  await fill(page, { Input: "3", Output: "15", "Cache read": "3", "Cache write": "3" });
   await click(page, "Propose price");
   await page.getByText("You proposed these prices").waitFor();
   await checkPage(page, "prices-own");

@@ -68,9 +68,9 @@ async function approveAfterQuestion(approver, reviewer, owner) {
 async function suggestAndRespond(approver, reviewer) {
   const id = await refund(90000);
   await open(approver, id, "Suggest a change");
-  await approver.getByLabel("Parameters (JSON)").fill('{"amount_cents": 1.5}');
+  await approver.getByLabel("Parameters (JSON)").fill('{"amount_cents": ');
   await click(approver, "Send suggestion");
-  await approver.getByRole("alert").getByText("use an integer").waitFor();
+  await approver.getByRole("alert").getByText("JSON").waitFor();
   await approver.getByLabel("Parameters (JSON)").fill('{"currency": "USD", "amount_cents": 60000}');
   await click(approver, "Send suggestion");
   await see(approver, "Suggested parameters");

@@ -116,6 +116,7 @@ def export(cluster, path, last):
 def test_the_export_confirms_no_guess(framework, cluster, monkeypatch, tmp_path):
     # A digest that confirms a guess recurs with equal content, and not with other content.
     contents, bots = [("acme", 5), ("acme", 5), ("initech", 7)], []
+    monkeypatch.setenv("CRETO_API_URL", ",".join(cluster.urls))
     with cluster.create_agent().client() as control:  # usage has such a digest
         requests = [[control.record({payee: 1}).index] for payee, _ in contents]
     for payee, amount in contents:
