@@ -194,7 +194,7 @@ func (s *Setup) finish(ctx context.Context, members *membership) error {
 	if err := errors.Join(s.saveTrust(ctx, leader), s.saveBundle(), s.compareHead(ctx, leader)); err != nil {
 		return err
 	}
-	s.findings = slices.Concat(s.findings, s.tenantFindings, s.checkBuckets(ctx), s.checkKEKs(), s.checkArchive(leader.Status.GetArchive()))
+	s.findings = slices.Concat(s.findings, s.tenantFindings, s.checkReleases(), s.checkBuckets(ctx), s.checkKEKs(), s.checkArchive(leader.Status.GetArchive()))
 	backupErr := backups{s.cluster}.write(ctx, leader.Status.GetRemoteBackup())
 	if backupErr != nil {
 		s.findings = append(s.findings, finding{kind: pending})

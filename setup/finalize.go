@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/setup/consent"
@@ -23,12 +24,36 @@ func featureLevels(probes []hosts.Probe) (active uint32, supported []uint32) {
 	return active, supported
 }
 
+// olderHosts lists the hosts that answer, and whose release is older than this one.
+func olderHosts(names []string, probes []hosts.Probe) string {
+	var older []string
+	for i, p := range probes {
+		if n := p.Status.GetSupportedLevel(); n != 0 && n < level.Supported {
+			older = append(older, names[i])
+		}
+	}
+	return strings.Join(older, ", ")
+}
+
+// checkReleases keeps setup from reporting a match for hosts that read its files with other defaults.
+func (s *Setup) checkReleases() []finding {
+	older := olderHosts(s.File.Hosts, s.hosts.Probes)
+	if older == "" {
+		return nil
+	}
+	s.Print("These hosts run an earlier release than this creto, and can have other defaults: %s. Upgrade and restart them.", older)
+	return []finding{{kind: unchecked}}
+}
+
 // finalize raises the feature level if every host supports a higher one and the user agrees. It
 // reports whether it did.
 func (s upgrade) finalize(ctx context.Context) (bool, error) {
 	active, supported := featureLevels(s.hosts.Probes)
 	target := slices.Min(supported)
 	if target <= active {
+		if older := olderHosts(s.File.Hosts, s.hosts.Probes); s.Finalize && older != "" {
+			return false, fmt.Errorf("nothing was finalized, because these hosts run an earlier release than this creto: %s; upgrade and restart them first", older)
+		}
 		if s.Finalize && slices.Max(supported) > active {
 			return false, fmt.Errorf("cannot finalize, because %s is down or runs the previous version", s.File.Hosts[slices.Index(supported, target)])
 		}
