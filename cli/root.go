@@ -27,7 +27,7 @@ func Run(ctx context.Context, env *cmdenv.Env) int {
 	root.SetOut(env.Out)
 	root.SetErr(env.Err)
 	cmd, err := root.ExecuteContextC(ctx)
-	if err == nil {
+	if err = env.Conclude(err); err == nil {
 		err = env.NoHelp
 	}
 	if err == nil {

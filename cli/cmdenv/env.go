@@ -27,7 +27,8 @@ type Env struct {
 	Settings    Settings
 	Command     string // the path of the command that runs
 	headChecked bool
-	NoHelp      error // help was asked for about a command that does not exist
+	missing     []string // from Incomplete
+	NoHelp      error    // help was asked for about a command that does not exist
 
 	connected atomic.Bool            // the command has dialed the cluster
 	keysRead  sync.Map               // paths of the key files that the command has read

@@ -31,7 +31,7 @@ var exitCodes = []struct {
 	meaning string
 	next    string
 }{
-	{exit.OK, "ok", "Success.", ""},
+	{exit.OK, "ok", "Success. A command that verifies, compares or tests has checked its subject and found it right.", ""},
 	{exit.Local, "local", "Invalid argument, name, configuration or local file.", "Correct it; `--help` shows examples."},
 	{exit.Refused, "refused", "The request was permanently refused.", "Fix the reported cause; retrying unchanged will not help."},
 	{exit.NotFound, "not-found", "The object does not exist, or the caller may not see it.", "Check the id, and that token or certificate belong to this tenant."},
@@ -40,11 +40,13 @@ var exitCodes = []struct {
 	{exit.Unavailable, "unavailable", "No leader, no connection, overload or timeout.", "Try again; an event with the same id cannot take effect twice."},
 	{exit.NotNeeded, "not-needed", "No approval is needed: the policy allows the action as it is, and no request was opened.", "Proceed with the action."},
 	{exit.Undelivered, "undelivered", "A run's push, pull request or unsaved work did not reach the git host.", "The error says which, and on what branch the commits are."},
+	{exit.Incomplete, "incomplete", "The command printed its result, but could not read or check a part.", "The error names each part. Get the missing role, access or input, or accept the result without it."},
 	{exit.Signature, "signature", "A signature, payload or identity in a proof is invalid.", "Keep the file: if it is undamaged, it is evidence."},
 	{exit.Inclusion, "inclusion", "An inclusion proof or the event count of a completeness file is invalid.", "Keep the file: if it is undamaged, it is evidence."},
 	{exit.Consistency, "consistency", "Two checkpoints conflict (a split view), a receipt conflicts with the log, or a replayed decision conflicts with its policy.", "Keep both files and stop relying on the cluster."},
 	{exit.Untrusted, "untrusted", "The signing keys are not in the trust file, or too few have signed.", "Get the current trust file over a trusted channel and compare its fingerprint."},
 	{exit.Malformed, "malformed", "A file cannot be read, needs a newer version, or was changed after it was written.", "Fetch it again, or upgrade if the hint says so."},
+	{exit.Different, "different", "Nothing was altered, but the amounts are wrong: an authentic invoice bills another amount than its terms give, or the provider's records differ from the log.", "Read the differences in the output, and correct or explain each."},
 }
 
 // ExitSummary is the table in one line, for help.

@@ -87,6 +87,9 @@ func exitTable() string {
 For a long-lived sandbox, ` + "`creto sandbox run`, `exec` and `shell`" + ` exit with the command's own code, with 130 after Ctrl-C, and with 141
 if their output is closed.
 
+Evidence that states its own limits exits with 0. The report lists what a file cannot prove, such as an invoice's tax rate or
+the events that a restore lost.
+
 Codes 10 to 13 name the step at which verification ended, not the cause. A damaged file ends there too: the report says whether the
 file is damaged, the trust file out of date, or the file evidence of tampering (` + "`class`" + ` in ` + "`-o json`" + `).
 

@@ -22,11 +22,13 @@ const (
 	Unavailable = 6
 	NotNeeded   = 7
 	Undelivered = 8
+	Incomplete  = 9
 	Signature   = verify.ExitSignature
 	Inclusion   = verify.ExitInclusion
 	Consistency = verify.ExitConsistency
 	Untrusted   = verify.ExitUntrusted
 	Malformed   = verify.ExitMalformed
+	Different   = 15
 )
 
 // Failure is an error with the code it ends the program with.
