@@ -87,7 +87,7 @@ func TestReportPage(t *testing.T) {
 	}
 
 	// The same for programs; what was demanded stands there too.
-	if code, _, stderr := runApp(t, nil, "verify", "event-signed-alone", "--tenant", "wozeyzmu44tdiwht4ysfagme2y", "--max-age", "1000000h", "--report", "r.json"); code != exit.OK {
+	if code, _, stderr := runApp(t, nil, "verify", "event-signed-alone", "--trust", "trust.txt", "--tenant", "wozeyzmu44tdiwht4ysfagme2y", "--max-age", "1000000h", "--report", "r.json"); code != exit.OK {
 		t.Fatalf("got exit code %d, %s", code, stderr)
 	}
 	var r evidence.Report
@@ -108,19 +108,5 @@ func TestReportPage(t *testing.T) {
 	}
 	if r.Quorum == "" || r.Quorum == verify.QuorumNone {
 		t.Errorf("got quorum %q", r.Quorum)
-	}
-	// A trust file that lay beside the proof is no better than the proof: the page says so first, and how to do better.
-	if r.Verdict != evidence.OwnKeys || !strings.Contains(r.Caution, parsed.Fingerprint()) || r.Files[0].Verdict != evidence.OwnKeys {
-		t.Errorf("with the trust file beside it: got verdict %q, %q", r.Verdict, r.Caution)
-	}
-	if code, _, stderr := runApp(t, nil, "verify", "event-signed-alone", "--report", "own.html"); code != exit.OK {
-		t.Fatalf("got exit code %d, %s", code, stderr)
-	}
-	if b, err = os.ReadFile("own.html"); err != nil {
-		t.Fatal(err)
-	}
-	if page := string(b); !strings.Contains(page, "<title>OWN KEYS: ") || strings.Contains(page, "PASS") ||
-		strings.Index(page, parsed.Fingerprint()) > strings.Index(page, "<table") || !strings.Contains(page, "--trust FILE") {
-		t.Errorf("got the page %.3000s", page)
 	}
 }

@@ -32,8 +32,6 @@ func verdictText(r *Report) string {
 		}
 	}
 	switch {
-	case r.Verdict == OwnKeys:
-		return "OWN KEYS, verified only with keys that came with the files"
 	case failed == 0 && len(r.Files) == 1:
 		return "PASS, the file is valid"
 	case failed == 0:

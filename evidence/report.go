@@ -30,10 +30,7 @@ type Report struct {
 	Asked       []string   `json:"asked"`        // what a proof had to be about, beyond holding
 	OK          bool       `json:"ok"`
 	Verdict     Verdict    `json:"verdict"` // of all files
-	Caution     string     `json:"caution,omitempty"`
 	Files       []Entry    `json:"files"`
-
-	trust *Trust
 }
 
 // TrustKey is one key of a trust file.
@@ -55,7 +52,6 @@ type Verified struct {
 	File        string  `json:"file"`
 	Verdict     Verdict `json:"verdict"`
 	Fingerprint string  `json:"trust_fingerprint"` // of the trust file, to be compared over another channel
-	Caution     string  `json:"caution,omitempty"` // with OwnKeys
 	*verify.Report
 	Call     *modelcall.Summary `json:"call,omitempty"`
 	Approval *approval.Summary  `json:"approval,omitempty"`
@@ -69,19 +65,18 @@ type Verified struct {
 	Restores []Restore          `json:"restores,omitempty"`
 }
 
-// NewReport starts a report. The caution is shown with results that rely on a bundled trust file.
-func NewReport(program string, t *Trust, caution string, o verify.Options) *Report {
+// NewReport starts a report.
+func NewReport(program string, t *Trust, o verify.Options) *Report {
 	return &Report{
 		Made: o.Now.UTC().Format(time.RFC3339), Program: program, LedgerID: hex.EncodeToString(t.LedgerID[:]),
 		Trust: t.Path, TrustSHA256: t.SHA256, Fingerprint: t.Fingerprint(),
 		Quorum: quorumText(t.Trust), TrustKeys: trustKeys(t.Trust), Asked: askedFor(o),
-		Caution: caution, trust: t,
 	}
 }
 
 // Add records the result for one file. The report fails if any of its files does.
 func (r *Report) Add(file string, res Result) {
-	v := Verified{File: file, Verdict: r.trust.Verdict(res.Report), Fingerprint: r.Fingerprint, Report: res.Report, Call: res.Call, Approval: res.Approval, Sandbox: res.Sandbox, Message: res.Message, Event: res.Event, Audit: res.Audit}
+	v := Verified{File: file, Verdict: verdictOf(res.Report), Fingerprint: r.Fingerprint, Report: res.Report, Call: res.Call, Approval: res.Approval, Sandbox: res.Sandbox, Message: res.Message, Event: res.Event, Audit: res.Audit}
 	v.Run, v.Cost, v.Restores = res.Run, res.Cost, res.Restores
 	v.Controls = res.Controls
 	for _, earlier := range r.Files {
@@ -89,9 +84,6 @@ func (r *Report) Add(file string, res Result) {
 			v.Event.Complete(earlier.Event)
 			earlier.Event.Complete(v.Event)
 		}
-	}
-	if v.Verdict == OwnKeys {
-		v.Caution = r.Caution
 	}
 	if r.Verdict != Fail {
 		r.OK, r.Verdict = v.OK, v.Verdict

@@ -8,22 +8,17 @@ import (
 )
 
 func TestReportVerdict(t *testing.T) {
-	chosen := useVectors(t)
-	bundled, err := ReadBundledTrust("receipt")
-	check(t, err)
+	trust := useVectors(t)
 	for _, c := range []struct {
-		trust *Trust
 		files []string
 		want  Verdict
 	}{
-		{chosen, []string{"receipt", "event signed alone"}, Pass},
-		{chosen, []string{"path too short", "receipt"}, Fail},
-		{bundled, []string{"receipt"}, OwnKeys},
-		{bundled, []string{"receipt", "path too short"}, Fail},
+		{[]string{"receipt", "event signed alone"}, Pass},
+		{[]string{"path too short", "receipt"}, Fail},
 	} {
-		r := NewReport("test", c.trust, "", verify.Options{})
+		r := NewReport("test", trust, verify.Options{})
 		for _, name := range c.files {
-			res, err := VerifyFile(t.Context(), name, c.trust.Trust, Options{})
+			res, err := VerifyFile(t.Context(), name, trust.Trust, Options{})
 			if res.Report == nil {
 				t.Fatal(err)
 			}

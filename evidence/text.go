@@ -18,9 +18,6 @@ func (v Verified) Text() string {
 	for _, line := range v.Headlines() {
 		fmt.Fprintf(&b, "  %s\n", line)
 	}
-	if v.Caution != "" {
-		fmt.Fprintf(&b, "  %s\n", v.Caution)
-	}
 	section := func(title string, lines []string) {
 		if len(lines) == 0 {
 			return

@@ -3,19 +3,13 @@ package evidence
 import (
 	"crypto/sha256"
 	"encoding/hex"
-	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"strings"
 
 	"github.com/creto-systems/creto/internal/textfile"
 	"github.com/creto-systems/creto/internal/textfile/storedtext"
 	"github.com/creto-systems/creto/ledger/verify"
 )
-
-// ErrNoTrust means that no trust file is bundled with a proof.
-var ErrNoTrust = errors.New("no trust file")
 
 // TrustError reports a trust file that cannot be parsed.
 type TrustError struct {
@@ -31,8 +25,6 @@ type Trust struct {
 	*verify.Trust
 	Path   string
 	SHA256 string
-	// Bundled is set if the file was found next to a proof instead of being chosen by the user.
-	Bundled bool
 }
 
 // ReadTrust reads a trust file that the user chose.
@@ -66,41 +58,21 @@ func ParseTrust(data []byte) (*verify.Trust, error) {
 	return nil, err
 }
 
-// ReadBundledTrust reads trust.txt from the directory of a proof, or returns ErrNoTrust.
-func ReadBundledTrust(proof string) (*Trust, error) {
-	path := filepath.Join(filepath.Dir(proof), "trust.txt")
-	if _, err := os.Stat(path); err != nil {
-		return nil, ErrNoTrust
-	}
-	t, err := ReadTrust(path)
-	if err != nil {
-		return nil, err
-	}
-	t.Bundled = true
-	return t, nil
-}
-
 // Verdict is the overall result of a verification.
 type Verdict string
 
-// OwnKeys means valid under a bundled trust file. That is weaker than Pass, because anyone who
-// forges a log can bundle matching keys.
+// The verdicts.
 const (
-	Pass    Verdict = "pass"
-	OwnKeys Verdict = "own_keys"
-	Fail    Verdict = "fail"
+	Pass Verdict = "pass"
+	Fail Verdict = "fail"
 )
 
 // Label returns the verdict as reports display it.
-func (v Verdict) Label() string { return strings.ToUpper(strings.ReplaceAll(string(v), "_", " ")) }
+func (v Verdict) Label() string { return strings.ToUpper(string(v)) }
 
-// Verdict returns the verdict of a report that was produced with this trust file.
-func (t *Trust) Verdict(r *verify.Report) Verdict {
-	switch {
-	case !r.OK:
-		return Fail
-	case t.Bundled:
-		return OwnKeys
+func verdictOf(r *verify.Report) Verdict {
+	if r.OK {
+		return Pass
 	}
-	return Pass
+	return Fail
 }

@@ -99,7 +99,7 @@ func TestWrongCorrectionIsRefused(t *testing.T) {
 	if refusal := w.screen(inv); refusal == nil || !strings.Contains(refusal.Error(), "(100 tokens included, and a correcting line of 9.00 EUR), but the subscription's periods give a total of 36.00 EUR") {
 		t.Errorf("got the refusal %v, want one with the right total", refusal)
 	}
-	if warnings, _ := w.verifyWith(inv, nil); !strings.Contains(warnings, "may be wrong") {
+	if warnings, _ := w.verifyWith(inv, nil); !strings.Contains(warnings, "and is wrong") || !strings.HasPrefix(warnings, wrongMark) {
 		t.Errorf("got the warnings %q offline", warnings)
 	}
 }

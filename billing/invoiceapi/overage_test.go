@@ -129,8 +129,8 @@ func TestRefundAsRelease07ComputesItVerifiesWithAWarning(t *testing.T) {
 	january := x.issued("INV-000001")
 	var warnings string
 	s := invoicing.New(invoicing.Config{Warn: func(e *invoicing.Error) { warnings += e.Error() }})
-	must(s.Check(t.Context(), x.source(inv), []invoicing.Source{x.source(january)}))(t)
-	if !strings.Contains(warnings, "it is 0 EUR, but the term of the wallet or contract gives -1.5") {
+	r := must(s.Check(t.Context(), x.source(inv), []invoicing.Source{x.source(january)}))(t)
+	if !r.Wrong || !strings.Contains(warnings, "it is 0 EUR, but the term of the wallet or contract gives -1.5") {
 		t.Errorf("got the warnings %q", warnings)
 	}
 }

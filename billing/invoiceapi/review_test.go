@@ -88,14 +88,21 @@ func (w *world) findEarlier(record *cretov1.Invoice) (*invoicing.Source, error) 
 	return &invoicing.Source{Invoice: inv, Log: w.export(record.GetFromNs(), record.GetToNs()), Book: w.book}, nil
 }
 
+const wrongMark = "WRONG: "
+
 // verifyWith returns the warnings of a successful check against evidence, and what it left unchecked.
+// The warnings of a wrong invoice begin with wrongMark.
 func (w *world) verifyWith(inv *invoice.Invoice, wrap func(invoicing.Client) invoicing.Client) (warnings, unchecked string) {
 	w.T.Helper()
 	e := must(invoicing.OpenEvidence(bytes.NewReader(w.evidence(inv)), inv, w.Trust()))(w.T)
+	var r *invoicing.CheckResult
 	warnings = w.online(wrap, func(s *invoicing.Service) {
-		unchecked = strings.Join(must(s.Check(w.T.Context(), invoicing.Source{Invoice: inv, Log: e, Book: e.Book}, nil))(w.T).Unverified, "; ")
+		r = must(s.Check(w.T.Context(), invoicing.Source{Invoice: inv, Log: e, Book: e.Book}, nil))(w.T)
 	})
-	return warnings, unchecked
+	if r.Wrong {
+		warnings = wrongMark + warnings
+	}
+	return warnings, strings.Join(r.Unverified, "; ")
 }
 
 func TestInvoiceByCalendarMonth(t *testing.T) {
@@ -148,6 +155,10 @@ func TestInvoiceByCalendarMonth(t *testing.T) {
 			for mode, wrap := range map[string]func(invoicing.Client) invoicing.Client{"offline": nil, "online": func(cl invoicing.Client) invoicing.Client { return cl }} {
 				part := map[string]string{"offline": c.offline, "online": c.online}[mode]
 				warnings, unchecked := w.verifyWith(inv, wrap)
+				// Offline, each of these amounts is within the possible range.
+				if isWrong := mode == "online" && part != ""; strings.HasPrefix(warnings, wrongMark) != isWrong {
+					t.Errorf("%s: got %q, want a wrong invoice: %t", mode, warnings, isWrong)
+				}
 				if want(mode, warnings, part); strings.Contains(unchecked, "included units") != (part != "") {
 					t.Errorf("%s: got the unchecked inputs %q with the warnings %q", mode, unchecked, warnings)
 				}

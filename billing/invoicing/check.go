@@ -29,18 +29,27 @@ const (
 	NotInForce = "not in force"
 )
 
-// CheckResult describes an invoice whose figures are correct.
+// CheckResult describes an invoice whose figures follow from its stated terms.
 type CheckResult struct {
 	Invoice    *invoice.Invoice // as recomputed, without Details
 	BookStatus string
 	State      string   // the ledger's state, such as "paid", or one of the statuses above
 	Unverified []string // inputs that were taken from the invoice itself
+	Wrong      bool     // the rules of an earlier release gave a wrong amount, which a warning states
 }
 
 // Check recomputes an invoice and compares its terms with the records in the log. When online, it
 // also compares the invoice with the ledger. An adjustment is recomputed only if the invoice that
 // it corrects is in earlier.
 func (s *Service) Check(ctx context.Context, src Source, earlier []Source) (*CheckResult, error) {
+	r, cfg, outer := new(CheckResult), s.cfg, s.cfg.Warn
+	cfg.Warn = func(w *Error) {
+		r.Wrong = r.Wrong || w.Code == WrongIncluded || w.Code == WrongAdjustment
+		if outer != nil {
+			outer(w)
+		}
+	}
+	s = New(cfg)
 	given := src.Invoice
 	taxes, err := taxesOf(given)
 	if err != nil {
@@ -80,7 +89,7 @@ func (s *Service) Check(ctx context.Context, src Source, earlier []Source) (*Che
 	if err != nil {
 		return nil, err
 	}
-	r := &CheckResult{Invoice: inv}
+	r.Invoice = inv
 	if r.BookStatus, err = s.BookStatus(ctx, inv); err != nil {
 		return nil, err
 	}

@@ -68,7 +68,7 @@ func (s *Service) checkAdjustment(ctx context.Context, earlier Source, inv *invo
 		return "", err
 	}
 	if restated && describeMismatch(f, line.AsReleased()) == "" {
-		s.warn(Notice, "%q leaves out its effect on later invoices, as release 0.7 does: it is %s %s, but the term of the wallet or contract gives %s; "+
+		s.warn(WrongAdjustment, "%q leaves out its effect on later invoices, as release 0.7 does: it is %s %s, but the term of the wallet or contract gives %s; "+
 			"to correct that, void %s and bill its period again", f.Name, f.Price, inv.Currency, want.Price, invoiceName(inv))
 		return "", nil
 	}

@@ -54,6 +54,7 @@ const (
 	WrongIncluded                         // the subscription's periods give other included units
 	UncheckedIncluded                     // they may, depending on the usage before the invoice
 	UnsettledChange                       // no line settles what a subscription change does to another invoice
+	WrongAdjustment                       // an adjustment leaves out its effect on later invoices
 )
 
 // codeNames are the names of codes in the API.
@@ -67,7 +68,7 @@ var codeNames = map[Code]string{
 	Notice: "notice", NoPayer: "no_payer", BookNotInForce: "book_not_in_force", AlreadyCredited: "already_credited",
 	UncheckedAdjustment: "unchecked_adjustment", ExcessAdjustment: "excess_adjustment", SettledFund: "settled_fund", Ceiling: "ceiling",
 	MissingGlyph: "missing_glyph", WrongIncluded: "wrong_included_units", UncheckedIncluded: "unchecked_included_units",
-	UnsettledChange: "unsettled_change", ArchiveLoss: "archive_loss",
+	UnsettledChange: "unsettled_change", ArchiveLoss: "archive_loss", WrongAdjustment: "wrong_adjustment",
 }
 
 // Error is a violated invoicing rule or a warning. Failed calls and proofs keep their own types.

@@ -67,13 +67,19 @@ func (s *Service) checkIncluded(ctx context.Context, src Source, done *checked) 
 		if terms.Billed != nil || isBetween(subtotal(inv), subtotal(most), subtotal(least)) {
 			return uncheckedIncluded + ": the total is right, but what a wallet, commitment or discount absorbs depends on their earlier use", nil
 		}
-		s.warn(UncheckedIncluded, "%s has the right total, but its fees and usage come to %s %s before wallets, commitments and discounts; the subscription's periods give between %s and %s",
+		s.warn(WrongIncluded, "%s has the right total, but its fees and usage come to %s %s before wallets, commitments and discounts; the subscription's periods give between %s and %s",
 			invoiceName(inv), subtotal(inv), inv.Currency, subtotal(most), subtotal(least))
 		return uncheckedIncluded + ": they differ from the subscription's periods", nil
 	case !sameUsage(most, least):
-		s.warn(UncheckedIncluded, "%s applies included units by calendar month, and may be wrong: it has %s; the subscription's periods give "+
+		code, verdict := UncheckedIncluded, "may be"
+		// With volume tiers, an amount between the extremes of use need not lie between theirs.
+		hasVolume := slices.ContainsFunc(src.Book.Charges, func(c price.Charge) bool { return c.Mode == price.Volume })
+		if terms.Billed == nil && !hasVolume && !isBetween(subtotal(inv), subtotal(most), subtotal(least)) {
+			code, verdict = WrongIncluded, "is"
+		}
+		s.warn(code, "%s applies included units by calendar month, and %s wrong: it has %s; the subscription's periods give "+
 			"between %s and %s, depending on how many units were used before %s",
-			invoiceName(inv), describeIncluded(inv, missing), describeIncluded(most, missing), describeIncluded(least, missing), inv.From)
+			invoiceName(inv), verdict, describeIncluded(inv, missing), describeIncluded(most, missing), describeIncluded(least, missing), inv.From)
 		return uncheckedIncluded + ": the invoice applies them by calendar month, and their earlier use is unknown", nil
 	case !sameUsage(inv, most):
 		s.warnIncluded(inv, most, missing)

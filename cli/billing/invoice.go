@@ -21,7 +21,7 @@ type invoiceView struct {
 	Currency  string        `json:"currency"`
 	Items     int           `json:"items"`
 	Unpriced  int           `json:"unpriced"`
-	Verdict   string        `json:"verdict"`             // of the log that it was made of
+	Verdict   string        `json:"verdict"`             // pass, or wrong for an authentic invoice
 	Unchecked uncheckedList `json:"unchecked,omitempty"` // inputs that rest on the issuer's statement
 	Book      string        `json:"book"`                // in force, not in force, not checked
 	State     string        `json:"state"`               // preview, draft, issued, paid, disputed, void, not issued, not checked
@@ -35,8 +35,8 @@ func (l uncheckedList) String() string { return strings.Join(l, "\n") }
 
 func (v invoiceView) QuietID() string { return v.Total }
 
-func viewInvoice(file string, inv *invoice.Invoice, v evidence.Verdict, book, state string) invoiceView {
-	return invoiceView{file, inv.From, inv.To, inv.Net, inv.Total, inv.Currency, len(inv.Items), len(inv.Unpriced), string(v), nil, book, state, balancesOf(inv)}
+func viewInvoice(file string, inv *invoice.Invoice, book, state string) invoiceView {
+	return invoiceView{file, inv.From, inv.To, inv.Net, inv.Total, inv.Currency, len(inv.Items), len(inv.Unpriced), string(evidence.Pass), nil, book, state, balancesOf(inv)}
 }
 
 // NewInvoiceCmd returns the "invoice" command group.

@@ -26,11 +26,9 @@ import (
 
 // logFile implements invoicing.Log for an exported file, with a progress bar.
 type logFile struct {
-	env     *cmdenv.Env
-	path    string
-	header  *verify.CompletenessHeader
-	trust   *evidence.Trust
-	verdict evidence.Verdict // set by Verify
+	env    *cmdenv.Env
+	path   string
+	header *verify.CompletenessHeader
 }
 
 func openLog(env *cmdenv.Env, path string) (*logFile, error) {
@@ -43,22 +41,17 @@ func openLog(env *cmdenv.Env, path string) (*logFile, error) {
 
 func (l *logFile) Header() *verify.CompletenessHeader { return l.header }
 
-func (l *logFile) Verify(ctx context.Context, visit func(*verify.Leaf, []byte) error) (_ *verify.Report, err error) {
-	if l.trust == nil {
-		if l.trust, err = l.env.ReadTrustFile([]string{l.path}); err != nil {
-			return nil, err
-		}
+func (l *logFile) Verify(ctx context.Context, visit func(*verify.Leaf, []byte) error) (*verify.Report, error) {
+	trust, err := l.env.ReadTrust()
+	if err != nil {
+		return nil, err
 	}
-	r, err := l.env.Verify(ctx, l.path, l.trust.Trust, evidence.Options{Options: verify.Options{
+	r, err := l.env.Verify(ctx, l.path, trust, evidence.Options{Options: verify.Options{
 		Now:   time.Now(),
 		Visit: func(leaf *verify.Leaf, _, payload []byte) error { return visit(leaf, payload) },
 	}})
 	if err != nil {
 		return nil, err
-	}
-	first := l.verdict == ""
-	if l.verdict = l.trust.Verdict(r.Report); first && l.verdict == evidence.OwnKeys {
-		l.env.Infof("warning: %s", cmdenv.TrustCaution(l.trust))
 	}
 	return r.Report, nil
 }

@@ -143,12 +143,13 @@ func previewInvoice(ctx context.Context, env *cmdenv.Env, o makeOptions) error {
 			}
 			remote = false
 		}
-		if env.Settings.Trust == "" { // the cluster's own word, as the verdict says
+		if env.Settings.Trust == "" { // the log comes from the same cluster
 			r, err := cretov1.NewLedgerServiceClient(cl).GetTrust(ctx, &cretov1.GetTrustRequest{})
 			if err != nil {
 				return err
 			}
-			if err := os.WriteFile(filepath.Join(dir, "trust.txt"), []byte(r.GetTrust()), 0o600); err != nil {
+			env.Settings.Trust = filepath.Join(dir, "trust.txt")
+			if err := os.WriteFile(env.Settings.Trust, []byte(r.GetTrust()), 0o600); err != nil {
 				return exit.LocalError(err)
 			}
 		}
@@ -216,11 +217,11 @@ func makeInvoice(ctx context.Context, env *cmdenv.Env, o makeOptions) error {
 	if err != nil {
 		return invoiceError(err)
 	}
-	return saveDraft(ctx, env, o.out, inv, log.verdict)
+	return saveDraft(ctx, env, o.out, inv)
 }
 
 // saveDraft writes a new invoice to a file, unless the path is empty, and prints its summary.
-func saveDraft(ctx context.Context, env *cmdenv.Env, path string, inv *invoice.Invoice, verdict evidence.Verdict) error {
+func saveDraft(ctx context.Context, env *cmdenv.Env, path string, inv *invoice.Invoice) error {
 	if path != "" {
 		if err := createInvoice(path, inv); err != nil {
 			return err
@@ -230,7 +231,7 @@ func saveDraft(ctx context.Context, env *cmdenv.Env, path string, inv *invoice.I
 	if err != nil {
 		return invoiceError(err)
 	}
-	return env.PrintObject(viewInvoice(path, inv, verdict, bookStatus, invoicing.DraftState(inv)))
+	return env.PrintObject(viewInvoice(path, inv, bookStatus, invoicing.DraftState(inv)))
 }
 
 // parseDiscounts reads NAME=PERCENT% and NAME=AMOUNT.

@@ -10,8 +10,6 @@ import (
 	"github.com/creto-systems/creto/billing/invoicing"
 	"github.com/creto-systems/creto/cli/cmdenv"
 	"github.com/creto-systems/creto/cli/exit"
-	"github.com/creto-systems/creto/evidence"
-	"github.com/creto-systems/creto/ledger/verify"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
@@ -63,7 +61,7 @@ func makeOnCluster(ctx context.Context, env *cmdenv.Env, cl *creto.Client, o mak
 	}
 	defer os.Remove(file.Name())
 	defer file.Close()
-	proof, verdict, err := proveDraft(ctx, env, cl, inv, req, file)
+	proof, err := proveDraft(ctx, env, cl, inv, req, file)
 	if err != nil {
 		return invoiceError(err)
 	}
@@ -71,14 +69,14 @@ func makeOnCluster(ctx context.Context, env *cmdenv.Env, cl *creto.Client, o mak
 	if err := req.TaxHook.Apply(ctx, inv, proof.Book); err != nil {
 		return invoiceError(err)
 	}
-	return saveDraft(ctx, env, o.out, inv, verdict)
+	return saveDraft(ctx, env, o.out, inv)
 }
 
 // proveDraft downloads a draft's evidence to a file and recomputes the draft from it.
-func proveDraft(ctx context.Context, env *cmdenv.Env, cl *creto.Client, inv *invoice.Invoice, req invoicing.DraftRequest, file *os.File) (*invoicing.Evidence, evidence.Verdict, error) {
+func proveDraft(ctx context.Context, env *cmdenv.Env, cl *creto.Client, inv *invoice.Invoice, req invoicing.DraftRequest, file *os.File) (*invoicing.Evidence, error) {
 	tenant, err := env.Tenant()
 	if err != nil {
-		return nil, "", err
+		return nil, err
 	}
 	bar := env.Progress("collecting evidence", "events")
 	problems, err := invoicing.FetchEvidence(ctx, cl, invoicing.EvidenceRequest{
@@ -89,34 +87,16 @@ func proveDraft(ctx context.Context, env *cmdenv.Env, cl *creto.Client, inv *inv
 		},
 	})
 	if bar.Done(); err != nil || problems[0] != nil {
-		return nil, "", errors.Join(append(problems, err)...)
+		return nil, errors.Join(append(problems, err)...)
 	}
-	trust, err := trustOrClusters(ctx, env, cl)
+	trust, err := env.TrustOrClusters(ctx, cl)
 	if err != nil {
-		return nil, "", err
+		return nil, err
 	}
-	proof, err := invoicing.OpenEvidence(file, inv, trust.Trust)
+	proof, err := invoicing.OpenEvidence(file, inv, trust)
 	if err != nil {
-		return nil, "", err
+		return nil, err
 	}
 	_, err = invoicing.New(invoicing.Config{}).Check(ctx, invoicing.Source{Invoice: inv, Log: proof, Book: proof.Book}, nil)
-	return proof, trust.Verdict(proof.Report), err
-}
-
-// trustOrClusters returns the configured trust file, or else the cluster's own with a warning.
-func trustOrClusters(ctx context.Context, env *cmdenv.Env, cl *creto.Client) (*evidence.Trust, error) {
-	if env.Settings.Trust != "" {
-		return env.ReadTrustFile(nil)
-	}
-	r, err := cretov1.NewLedgerServiceClient(cl).GetTrust(ctx, &cretov1.GetTrustRequest{})
-	if err != nil {
-		return nil, err
-	}
-	keys, err := verify.ParseTrust([]byte(r.GetTrust()))
-	if err != nil {
-		return nil, err
-	}
-	trust := &evidence.Trust{Trust: keys, Path: "the cluster's response", Bundled: true}
-	env.Infof("warning: %s", cmdenv.TrustCaution(trust))
-	return trust, nil
+	return proof, err
 }

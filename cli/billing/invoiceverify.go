@@ -1,6 +1,7 @@
 package billing
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,7 +14,6 @@ import (
 	"github.com/creto-systems/creto/billing/invoicing"
 	"github.com/creto-systems/creto/cli/cmdenv"
 	"github.com/creto-systems/creto/cli/exit"
-	"github.com/creto-systems/creto/evidence"
 	"github.com/creto-systems/creto/ledger/verify"
 )
 
@@ -29,13 +29,15 @@ fees, wallet balances and prices are the recorded ones. It reports the first fig
 match, and lists under "unchecked" what rests on the issuer's statement.
 
 An auditor can pass the period's exported log and the price book instead. That also shows that no
-event is missing, but it checks the issue record only with a connection to the cluster.`,
+event is missing, but it checks the issue record only with a connection to the cluster.
+
+The exit code is 14 if the invoice does not follow from the evidence, and 15 if it does but an earlier
+release computed a wrong amount. Unchecked inputs do not change the exit code.`,
 		Example: "  creto invoice verify INV-000001.json --evidence INV-000001.creto-invoice --trust trust.txt\n" +
 			"  creto invoice verify november.json --log november.creto-complete --book prices.yaml --trust trust.txt",
 		Args: cmdenv.ExactArgs("INVOICE"),
 		RunE: func(c *cobra.Command, args []string) (err error) {
 			var src invoicing.Source
-			var verdict func() evidence.Verdict
 			var newerCluster bool // it can record usage that this release does not count
 			if files.log == "" {
 				var file *evidenceFile
@@ -43,16 +45,14 @@ event is missing, but it checks the issue record only with a connection to the c
 					return err
 				}
 				defer file.Close()
-				verdict, newerCluster = func() evidence.Verdict { return file.verdict }, file.newerCluster
+				newerCluster = file.newerCluster
 			} else {
 				if evidencePath != "" {
 					return exit.UsageError(errors.New("--evidence and --log cannot be combined"))
 				}
-				var log *logFile
-				if src, log, err = files.read(c.Context(), env, args[0]); err != nil {
+				if src, _, err = files.read(c.Context(), env, args[0]); err != nil {
 					return err
 				}
-				verdict = func() evidence.Verdict { return log.verdict }
 				src.Log = levelNoter{src.Log, &newerCluster}
 			}
 			earlier, closeEarlier, err := readEarlier(env, adjust, src.Book)
@@ -67,9 +67,14 @@ event is missing, but it checks the issue record only with a connection to the c
 				}
 				return invoiceError(err)
 			}
-			view := viewInvoice(args[0], r.Invoice, verdict(), r.BookStatus, r.State)
+			view := viewInvoice(args[0], r.Invoice, r.BookStatus, r.State)
 			view.Unchecked = r.Unverified
-			return env.PrintObject(view)
+			if !r.Wrong {
+				return env.PrintObject(view)
+			}
+			view.Verdict = "wrong"
+			wrong := fmt.Errorf("%s is unaltered, but has a wrong amount; see the warning above", args[0])
+			return cmp.Or[error](env.PrintObject(view), &exit.Failure{Code: exit.Different, Err: wrong})
 		},
 	}
 	files.register(c)
@@ -93,7 +98,6 @@ func (l levelNoter) Verify(ctx context.Context, visit func(*verify.Leaf, []byte)
 // evidenceFile is an open evidence file whose signatures are verified.
 type evidenceFile struct {
 	*os.File
-	verdict      evidence.Verdict
 	newerCluster bool
 }
 
@@ -110,7 +114,7 @@ func readWithEvidence(env *cmdenv.Env, path, evidencePath, bookPath string) (src
 				"`creto invoice run` and `creto invoice download` write evidence files")
 		}
 	}
-	trust, err := env.ReadTrustFile([]string{evidencePath})
+	trust, err := env.ReadTrust()
 	if err != nil {
 		return src, nil, err
 	}
@@ -118,7 +122,7 @@ func readWithEvidence(env *cmdenv.Env, path, evidencePath, bookPath string) (src
 	if err != nil {
 		return src, nil, exit.LocalError(fmt.Errorf("read evidence: %w", err))
 	}
-	proof, err := invoicing.OpenEvidence(f, src.Invoice, trust.Trust)
+	proof, err := invoicing.OpenEvidence(f, src.Invoice, trust)
 	if err != nil {
 		err = invoiceError(fmt.Errorf("%s: %w", evidencePath, err))
 	} else if src.Log, src.Book = proof, proof.Book; bookPath != "" {
@@ -127,8 +131,5 @@ func readWithEvidence(env *cmdenv.Env, path, evidencePath, bookPath string) (src
 	if err != nil {
 		return src, nil, errors.Join(err, f.Close())
 	}
-	if trust.Bundled {
-		env.Infof("warning: %s", cmdenv.TrustCaution(trust))
-	}
-	return src, &evidenceFile{f, trust.Verdict(proof.Report), proof.Report.FromNewerCluster()}, nil
+	return src, &evidenceFile{f, proof.Report.FromNewerCluster()}, nil
 }

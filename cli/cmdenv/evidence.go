@@ -3,7 +3,6 @@ package cmdenv
 import (
 	"context"
 	"errors"
-	"fmt"
 	"path/filepath"
 
 	"github.com/creto-systems/creto/cli/exit"
@@ -17,8 +16,6 @@ import (
 // other errors unchanged.
 func EvidenceError(err error) error {
 	switch {
-	case errors.Is(err, evidence.ErrNoTrust):
-		return exit.UsageError(err, "pass --trust FILE; download the file with `creto ledger trust` and confirm its fingerprint with the operator")
 	case errors.Is(err, evidence.ErrDirectory):
 		return exit.LocalError(err, "pass the files in the directory instead")
 	case errors.Is(err, evidence.ErrNeedsFile):
@@ -59,39 +56,40 @@ func FetchExport(ctx context.Context, env *Env, cl *creto.Client, req *cretov1.E
 	return exportView{File: out, Bytes: Count(e.Bytes), Leaves: Count(e.Header.B - e.Header.A), First: Count(e.Header.A)}, nil
 }
 
-// TrustCaution returns the warning for a bundled trust file, or "" for one that the user chose.
-func TrustCaution(t *evidence.Trust) string {
-	if !t.Bundled {
-		return ""
-	}
-	return fmt.Sprintf("the keys came with the file, in %s, so they could be forged too. Confirm this fingerprint with the operator over a separate channel: %s. "+
-		"If it matches, store the trust file where only you can change it, and pass --trust FILE or set CRETO_TRUST", t.Path, t.Fingerprint())
-}
+// ErrNoTrust means that no trust file is configured.
+var ErrNoTrust = errors.New("no trust file")
 
-// ReadTrust reads the trust file.
-func (env *Env) ReadTrust(files []string) (*verify.Trust, error) {
-	t, err := env.ReadTrustFile(files)
+// ReadTrust returns the keys of the configured trust file.
+func (env *Env) ReadTrust() (*verify.Trust, error) {
+	t, err := env.ReadTrustFile()
 	if err != nil {
 		return nil, err
 	}
 	return t.Trust, nil
 }
 
-// ReadTrustFile reads the configured trust file, or else trust.txt next to the first file.
-func (env *Env) ReadTrustFile(files []string) (*evidence.Trust, error) {
+// ReadTrustFile reads the configured trust file. It never looks for one beside a proof, because a
+// forger could have supplied both.
+func (env *Env) ReadTrustFile() (*evidence.Trust, error) {
+	if env.Settings.Trust == "" {
+		return nil, exit.UsageError(ErrNoTrust, "pass --trust FILE or set CRETO_TRUST; `creto ledger trust` downloads the file",
+			"first confirm its fingerprint, which `creto ledger trust --trust FILE` shows, with the operator over a separate channel")
+	}
+	t, err := evidence.ReadTrust(env.Settings.Trust)
+	return t, EvidenceError(err)
+}
+
+// TrustOrClusters returns the keys of the configured trust file, or else the cluster's own. It is for
+// commands that check what they have just downloaded; the recipient verifies with a confirmed file.
+func (env *Env) TrustOrClusters(ctx context.Context, cl *creto.Client) (*verify.Trust, error) {
 	if env.Settings.Trust != "" {
-		t, err := evidence.ReadTrust(env.Settings.Trust)
-		return t, EvidenceError(err)
+		return env.ReadTrust()
 	}
-	if len(files) == 0 {
-		return nil, EvidenceError(evidence.ErrNoTrust)
-	}
-	t, err := evidence.ReadBundledTrust(files[0])
+	r, err := cretov1.NewLedgerServiceClient(cl).GetTrust(ctx, &cretov1.GetTrustRequest{})
 	if err != nil {
-		return nil, EvidenceError(err)
+		return nil, err
 	}
-	env.Infof("using %s", t.Path)
-	return t, nil
+	return verify.ParseTrust([]byte(r.GetTrust()))
 }
 
 // Verify verifies a file, or standard input for "-", with a progress bar.

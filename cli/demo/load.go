@@ -157,7 +157,7 @@ func load(ctx context.Context, env *cmdenv.Env, o loadOptions) error {
 		if env.Settings.Trust == "" {
 			return exit.UsageError(errors.New("--receipts requires a trust file"), "pass one with --trust")
 		}
-		if trust, err = env.ReadTrust([]string{env.Settings.Trust}); err != nil {
+		if trust, err = env.ReadTrust(); err != nil {
 			return err
 		}
 	}

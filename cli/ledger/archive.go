@@ -77,7 +77,7 @@ and deletes nothing. Queries and creto verify then report their events as lost.`
 				}
 			}
 			if why := r.GetUnchecked(); why != "" {
-				env.Infof("warning: the events are archived, but the earlier objects were not checked: %s", why)
+				env.Incomplete("the events are archived, but the earlier objects were not checked: %s", why)
 			}
 			return env.PrintObject(archiveViewOf(r.GetArchive()))
 		},

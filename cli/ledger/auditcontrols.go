@@ -13,7 +13,6 @@ import (
 	"github.com/creto-systems/creto/cli/cmdenv"
 	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/evidence/controls"
-	"github.com/creto-systems/creto/ledger/verify"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
 
@@ -61,17 +60,10 @@ added or edited row. The record's size does not depend on routine calls.`,
 }
 
 func writeControls(ctx context.Context, env *cmdenv.Env, r controls.Request, out string) (summary *controls.Summary, err error) {
-	var trust *verify.Trust
-	if env.Settings.Trust != "" {
-		if trust, err = env.ReadTrust(nil); err != nil {
-			return nil, err
-		}
-	}
-	err = env.CallUnbounded(ctx, func(ctx context.Context, cl *creto.Client) (err error) {
-		if trust == nil {
-			if trust, err = fetchTrust(ctx, cl); err != nil {
-				return err
-			}
+	err = env.CallUnbounded(ctx, func(ctx context.Context, cl *creto.Client) error {
+		trust, err := env.TrustOrClusters(ctx, cl)
+		if err != nil {
+			return err
 		}
 		summary, err = controls.Write(ctx, cl, r, trust, out)
 		return err

@@ -14,8 +14,6 @@ import (
 	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/evidence/audit"
 	"github.com/creto-systems/creto/evidence/body"
-	"github.com/creto-systems/creto/ledger/verify"
-	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
 
@@ -171,7 +169,14 @@ func (o *auditOptions) build(c *cobra.Command, env *cmdenv.Env, m audit.Manifest
 			return err
 		}
 	}
-	return runAudit(c.Context(), env, b, o.export != "", o.out, func(ctx context.Context) (*audit.Summary, error) { return b.Build(ctx, m, o.out) })
+	err = runAudit(c.Context(), env, b, o.export != "", o.out, func(ctx context.Context) (*audit.Summary, error) { return b.Build(ctx, m, o.out) })
+	if err != nil || m.Replay == nil || m.Replay.Changed == 0 {
+		return err
+	}
+	return &exit.Failure{
+		Code: exit.Consistency, Err: fmt.Errorf("%d of %d decisions differ from the policy of their day", m.Replay.Changed, m.Replay.Total),
+		Hints: []string{"the pack is written; `creto policy replay` shows the decisions"},
+	}
 }
 
 // runAudit gives the builder a trust file and, unless offline, a connection. It prints the result.
@@ -180,7 +185,7 @@ func runAudit(ctx context.Context, env *cmdenv.Env, b *audit.Builder, offline bo
 		return exit.UsageError(errors.New("no output directory"), "pass --out DIR")
 	}
 	if offline || env.Settings.Trust != "" {
-		if b.Trust, err = env.ReadTrust(nil); err != nil {
+		if b.Trust, err = env.ReadTrust(); err != nil {
 			return err
 		}
 	}
@@ -193,7 +198,7 @@ func runAudit(ctx context.Context, env *cmdenv.Env, b *audit.Builder, offline bo
 	} else {
 		err = env.CallUnbounded(ctx, func(ctx context.Context, cl *creto.Client) (err error) {
 			if b.Client = cl; b.Trust == nil {
-				if b.Trust, err = fetchTrust(ctx, cl); err != nil {
+				if b.Trust, err = env.TrustOrClusters(ctx, cl); err != nil {
 					return err
 				}
 			}
@@ -209,15 +214,6 @@ func runAudit(ctx context.Context, env *cmdenv.Env, b *audit.Builder, offline bo
 		return cmdenv.EvidenceError(err)
 	}
 	return printAudit(env, out, summary)
-}
-
-// fetchTrust returns the cluster's own trust file. The auditor verifies with a confirmed one.
-func fetchTrust(ctx context.Context, cl *creto.Client) (*verify.Trust, error) {
-	r, err := cretov1.NewLedgerServiceClient(cl).GetTrust(ctx, &cretov1.GetTrustRequest{})
-	if err != nil {
-		return nil, err
-	}
-	return verify.ParseTrust([]byte(r.GetTrust()))
 }
 
 type auditView struct {

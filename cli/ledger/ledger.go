@@ -230,7 +230,7 @@ func exportArguments(ctx context.Context, env *cmdenv.Env, cl *creto.Client, exp
 		return errors.Join(err, os.Remove(path))
 	}
 	if withheld > 0 {
-		env.Infof("warning: %s lacks the arguments of calls with credentials (%d); only a tenant admin can export those", path, withheld)
+		env.Incomplete("%s lacks the arguments of calls with credentials (%d); only a tenant admin can export those", path, withheld)
 	}
 	return nil
 }
@@ -311,7 +311,7 @@ func readHead(env *cmdenv.Env, arg string) (*head, error) {
 	}
 	// The checkpoint can be from another cluster, and conflicting ones are reported offline.
 	if env.Settings.Trust != "" && env.Settings.From["trust"] != cmdenv.FromDiscovery && env.Settings.From["trust"] != cmdenv.FromLogin {
-		t, err := env.ReadTrust([]string{arg})
+		t, err := env.ReadTrust()
 		if err != nil {
 			return nil, err
 		}
@@ -441,7 +441,7 @@ With --trust FILE and no cluster configured, show that file's fingerprint.`,
 		Args:    cmdenv.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if c.Flag("trust").Changed {
-				t, err := env.ReadTrust(nil)
+				t, err := env.ReadTrust()
 				if err != nil {
 					return err
 				}

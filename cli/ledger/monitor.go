@@ -62,8 +62,8 @@ detected across restarts. List every node to detect nodes that disagree. No cred
 needed.
 
 Conflicting checkpoints end the command with exit code 12 and an evidence file for creto verify.
-With --once, exit code 13 means that no checkpoint satisfies the trust file, and 6 that no node
-responded.`,
+With --once, exit code 13 means that no checkpoint satisfies the trust file, 6 that no node
+responded, and 9 that only some nodes returned a trusted checkpoint.`,
 		Example: `  creto monitor --url https://node1:7402 --url https://node2:7402 --ca bundle.pem --trust trust.txt --dir seen
   creto monitor --once --max-age 30m --url https://node1:7402 --trust trust.txt --dir seen -o json`,
 		Args:        cmdenv.NoArgs,
@@ -91,7 +91,7 @@ responded.`,
 				return exit.UsageError(fmt.Errorf("--url: %q is not https://HOST:PORT", u))
 			}
 		}
-		trust, err := env.ReadTrust(nil)
+		trust, err := env.ReadTrust()
 		if err != nil {
 			return err
 		}
@@ -204,6 +204,11 @@ func monitored(env *cmdenv.Env, v monitorView, seen *monitor.Seen, maxAge time.D
 			if age := time.Since(seen.Time); maxAge > 0 && age > maxAge {
 				return &exit.Failure{Code: exit.Untrusted, Err: fmt.Errorf("the newest head is %s old, more than %s", age.Round(time.Second), maxAge),
 					Hints: []string{"the cluster has stopped or is withholding newer checkpoints; idle clusters refresh theirs every ten minutes"}}
+			}
+			for _, n := range v.Nodes {
+				if n.Problem != "" {
+					env.Incomplete("%s was not compared: %s", n.URL, n.Problem)
+				}
 			}
 			return nil
 		}

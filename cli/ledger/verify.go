@@ -33,11 +33,8 @@ import (
 type verified evidence.Verified
 
 func (v verified) QuietID() string {
-	switch v.Verdict {
-	case evidence.Pass:
+	if v.OK {
 		return "ok " + v.File
-	case evidence.OwnKeys:
-		return "own-keys " + v.File
 	}
 	return v.Failure.Step + " " + v.File
 }
@@ -88,10 +85,9 @@ file. With --salt, it also checks the exact bytes of the call's --request and --
 The report states what was and was not proved, as of when, and with which keys. A failure names
 the step, the likely cause and what to do next.
 
-Confirm the trust file's fingerprint (creto ledger trust) over a separate channel first. Without
---trust or CRETO_TRUST, the command uses trust.txt next to the first file and reports OWN KEYS
-instead of PASS, because a forger could have supplied both. To check the trust file against the
-log, verify the output of creto ledger export --system --payloads.
+The trust file comes from --trust, CRETO_TRUST or your login. Confirm its fingerprint (creto ledger
+trust) over a separate channel first, because a forger can supply a trust file too. To check it
+against the log, verify the output of creto ledger export --system --payloads.
 
 Completeness files contain no event signatures. If the trust file has an "audited" line, download
 the nodes' statements with creto ledger audit --for FILE and pass them with --audit.
@@ -223,8 +219,8 @@ func verifyFiles(ctx context.Context, env *cmdenv.Env, files []string, report, c
 			return exit.LocalError(fmt.Errorf("%s is not an audit directory, but contains one", name), verifyHint(inside...))
 		}
 	}
-	trust, err := env.ReadTrustFile(files)
-	if errors.Is(err, evidence.ErrNoTrust) {
+	trust, err := env.ReadTrustFile()
+	if errors.Is(err, cmdenv.ErrNoTrust) {
 		if d := evidence.Identify(files[0]); d != "" {
 			return exit.UsageError(err, notProofHint(files[0], d))
 		}
@@ -233,7 +229,7 @@ func verifyFiles(ctx context.Context, env *cmdenv.Env, files []string, report, c
 		return err
 	}
 	v := cmdenv.BuildVersion()
-	r := evidence.NewReport(strings.TrimSpace("creto "+v.Version+" "+v.Revision), trust, cmdenv.TrustCaution(trust), o.Options)
+	r := evidence.NewReport(strings.TrimSpace("creto "+v.Version+" "+v.Revision), trust, o.Options)
 	var first *verify.Failure
 	for _, name := range files {
 		res, err := verifyPath(ctx, env, name, trust.Trust, o)

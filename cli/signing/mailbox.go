@@ -20,7 +20,7 @@ func OpenMailbox(env *cmdenv.Env, w *Actor) (*mailbox.Mailbox, error) {
 	if err := fips.RefuseMessaging(); err != nil { // before any file is created
 		return nil, exit.LocalError(err)
 	}
-	trust, err := env.ReadTrust(nil)
+	trust, err := env.ReadTrust()
 	if err != nil {
 		return nil, err
 	}

@@ -35,10 +35,7 @@ func (b *Builder) addReplay(ctx context.Context, m *Manifest, path string) (err 
 	if err != nil {
 		return fmt.Errorf("replay the decisions: %w", err)
 	}
-	if r.Changed > 0 {
-		b.Warn(fmt.Sprintf("%d decisions differ from the policy of their day; see creto policy replay", r.Changed))
-	}
-	m.Replay = &ReplayCounts{uint64(r.Total), uint64(r.Changed), uint64(r.Undecidable)}
+	*m.Replay = ReplayCounts{uint64(r.Total), uint64(r.Changed), uint64(r.Undecidable)}
 	return nil
 }
 

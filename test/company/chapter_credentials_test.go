@@ -243,7 +243,10 @@ func (s *credentialStory) readEvidence(t *testing.T) {
 
 func (s *credentialStory) readExports(t *testing.T) {
 	const export = "ledger export --out calls.creto-complete --arguments calls.creto-arguments"
-	s.wantMaskedOutput(t, s.auditor, export, "only a tenant admin can export")
+	partial := s.auditor.try(t, strings.Fields(export)...)
+	if s.wantMasked(t, partial.prompt, partial.stdout+partial.stderr, "only a tenant admin can export"); partial.code != 9 {
+		t.Errorf("want exit code 9:\n%s", partial)
+	}
 	s.wantMaskedOutput(t, s.admin, export)
 	if exact := readFile(t, s.admin.path("calls.creto-arguments")); !strings.Contains(exact, s.markers[0]) || !strings.Contains(exact, s.markers[1]) {
 		t.Error("the admin's export for policy replay lacks the exact calls")

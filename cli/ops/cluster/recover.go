@@ -268,7 +268,7 @@ func verifyRestoreFiles(ctx context.Context, env *cmdenv.Env, files ...string) (
 	if env.Settings.Trust == "" {
 		return nil, nil
 	}
-	trust, err := env.ReadTrustFile(files)
+	trust, err := env.ReadTrustFile()
 	if err != nil {
 		return nil, err
 	}

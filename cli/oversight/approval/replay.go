@@ -34,7 +34,7 @@ policy of its day, and a difference gives exit code 12.
 
 With EXPORT, the command verifies that file and replays it offline. Export the whole log with
 "creto ledger export --arguments FILE". A call is undecidable if a rule needs arguments that are
-erased or missing.`,
+erased or missing, and the exit code is then 9.`,
 		Example: `  creto policy replay --dir draft --since 7d
   creto policy replay log.creto-complete --trust trust.txt --arguments log.creto-arguments`,
 		Args: cmdenv.OptionalArg,
@@ -98,7 +98,7 @@ func replayExport(ctx context.Context, env *cmdenv.Env, path, argumentsPath stri
 	if _, err := cmdenv.ReadLogHeader(path); err != nil {
 		return nil, err
 	}
-	trust, err := env.ReadTrust(nil)
+	trust, err := env.ReadTrust()
 	if err != nil {
 		return nil, err
 	}
@@ -131,6 +131,9 @@ func printReplay(env *cmdenv.Env, r *replay.Report) (err error) {
 		err = env.PrintObject(replayView{*r})
 	} else {
 		err = printReplayTable(env, r)
+	}
+	if r.Undecidable > 0 {
+		env.Incomplete("%d of %d calls are undecidable", r.Undecidable, r.Total)
 	}
 	if err != nil || r.Draft || r.Changed == 0 {
 		return err

@@ -55,7 +55,7 @@ func Files(ctx context.Context, trust *verify.Trust, files []File, progress func
 		}
 	}
 	o.Audits = audits
-	report := evidence.NewReport("", &evidence.Trust{Trust: trust}, "", o.Options)
+	report := evidence.NewReport("", &evidence.Trust{Trust: trust}, o.Options)
 	for i, f := range files {
 		if len(audits) > 0 && found[i].Report.Kind == verify.KindCompleteness {
 			if run(i); found[i].Report == nil {
