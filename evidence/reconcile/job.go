@@ -94,9 +94,6 @@ func (j *Job) Run(ctx context.Context) (*Result, error) {
 	if gapsHidden && m.Counts.OnlyProvider+m.Counts.Different > 0 {
 		j.Warn("this role cannot read whether a restore lost calls of the period; ask an operator")
 	}
-	for _, format := range m.Incomplete {
-		j.Warn(fmt.Sprintf("the %s report lacks its last page: every page says that more follow; download the rest", format))
-	}
 	result := m.Result
 	result.SkippedFiles = dropped
 	result.Deployments = append([]string{}, b.Deployments...)

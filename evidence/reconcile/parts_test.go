@@ -60,16 +60,16 @@ func TestParts(t *testing.T) {
 	}
 }
 
-func TestProblems(t *testing.T) {
+func TestUnchecked(t *testing.T) {
 	for want, text := range map[string]string{
-		"lacks its last page":   `{"data":[{"starting_at":"2026-03-14","ending_at":"2026-03-15","results":[{"amount":"0"}]}],"has_more":true}`,
-		"check --from and --to": header + "a,2026-02-01T00:00:00Z,o3,1,1,1",
-		"2 only at the provider, 0 only in Creto; charges of a model service": bill("", "1"+onBedrock, "2,USD,Usage,AWS,Amazon Bedrock,Guardrails"),
+		"lacks its last page":        `{"data":[{"starting_at":"2026-03-14","ending_at":"2026-03-15","results":[{"amount":"0"}]}],"has_more":true}`,
+		"check --from and --to":      header + "a,2026-02-01T00:00:00Z,o3,1,1,1",
+		"charges of a model service": bill("", "1"+onBedrock, "2,USD,Usage,AWS,Amazon Bedrock,Guardrails"),
 	} {
 		p := must(load(t.Context(), writeFiles(t, text), "", false))
 		b := &kind.ReconcileBody{From: midnight.UnixNano(), To: midnight.AddDate(0, 0, 1).UnixNano()}
 		m := must(p.compare(t.Context(), logOf(0, nil), b, true, io.Discard))
-		if got := strings.Join(m.Problems(), "; "); !strings.Contains(got, want) {
+		if got := strings.Join(m.Unchecked(), "; "); !strings.Contains(got, want) {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}

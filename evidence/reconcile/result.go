@@ -43,18 +43,19 @@ type Result struct {
 	Entry uint64 `json:"entry,omitempty,string"`
 }
 
-// Problems returns every reason why the result does not show that the files agree with the log.
-func (r *Result) Problems() (problems []string) {
-	if n := r.Counts; n.Different+n.OnlyProvider+n.OnlyCreto > 0 {
-		const text = "the provider's records differ from the log: %d different, %d only at the provider, %d only in Creto"
-		problems = append(problems, fmt.Sprintf(text, n.Different, n.OnlyProvider, n.OnlyCreto))
-	}
+// Differs reports whether the provider's records and the log disagree.
+func (r *Result) Differs() bool {
+	return r.Counts.Different+r.Counts.OnlyProvider+r.Counts.OnlyCreto > 0
+}
+
+// Unchecked describes what the comparison could not cover.
+func (r *Result) Unchecked() (problems []string) {
 	if n := r.Rows.SkippedModel; n > 0 {
 		const text = "charges of a model service were not compared (rows: %d); filter out those that are not model calls"
 		problems = append(problems, fmt.Sprintf(text, n))
 	}
 	for _, format := range r.Incomplete {
-		problems = append(problems, "the "+format+" report lacks its last page")
+		problems = append(problems, "the "+format+" report lacks its last page: every page says that more follow; download the rest")
 	}
 	if r.Counts.Outside > 0 && r.Rows.Skipped == r.Rows.Total {
 		problems = append(problems, "the files have no row to compare in the period; check --from and --to")

@@ -34,7 +34,7 @@ func TestBilledModelNames(t *testing.T) {
 			calls = append(calls, testCall{deployment: deployment, model: model})
 		}
 		m := must(run(t, calls, "", io.Discard, bill("", fmt.Sprintf("0.000%d,USD,Usage,%s", 45*len(calls), charge))))
-		if passed := m.Problems() == nil; passed != tc.match || m.Counts.Different > 0 {
+		if passed := !m.Differs() && m.Unchecked() == nil; passed != tc.match || m.Counts.Different > 0 {
 			t.Errorf("%+v: got %q", tc, describe(m))
 		}
 	}

@@ -47,7 +47,7 @@ func priceArrivesLate(t *testing.T, c *company) {
 	lines := billLines(c.providers["anthropic"].Bill(), c.founded)
 	auditor.write(t, "late.csv", "request_id,time,model,input_tokens,output_tokens,cost\n"+strings.Join(lines, ""))
 	reconcile := []string{"inference", "reconcile", auditor.path("late.csv"), "--deployment", "anthropic", "--from", from, "--to", to}
-	find(t, finance.creto(t, append(reconcile, "--fail-on-difference")...), `calls with a later price +\d+, charged`)
+	find(t, finance.creto(t, reconcile...), `calls with a later price +\d+, charged`)
 	auditor.creto(t, append(reconcile, "--pack", auditor.path("late"))...)
 	c.evidence.verify(t, auditor.path("late"), "0 different", "calls with a later price")
 

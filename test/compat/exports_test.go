@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/test/cluster"
 	"github.com/creto-systems/creto/test/compat/internal/mock"
 	"github.com/creto-systems/creto/test/lane"
@@ -79,7 +80,11 @@ func newSite(t *testing.T) *site {
 // exportAll writes the features' files, and those that cover the whole log. It returns their names.
 func (s *site) exportAll(wanted exports) (files []string) {
 	write := func(role, file, line string) {
-		s.run(role, line+" "+file)
+		code := exit.OK
+		if strings.HasPrefix(line, "inference reconcile") {
+			code = exit.Different
+		}
+		s.runWithCode(code, role, line+" "+file)
 		files = append(files, file)
 	}
 	for _, file := range slices.Sorted(maps.Keys(wanted)) {

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/creto-systems/creto/cli/exit"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	"github.com/creto-systems/creto/sandbox/kind"
 	creto "github.com/creto-systems/creto/sdk/go"
@@ -174,7 +175,7 @@ func useReconciliation(s *site) exports {
 	writeText(s.t, s.path("bill.csv"), "ChargePeriodStart,ChargePeriodEnd,BilledCost,BillingCurrency,ServiceName,ChargeDescription\n"+
 		period+",4100,USD,Vertex AI,Video generation\n"+period+",12,USD,Cloud Storage,Standard storage\n")
 	reconcile := "inference reconcile bill.csv --from " + from + " --to " + to
-	s.run("authority", reconcile)
+	s.runWithCode(exit.Different, "authority", reconcile)
 	return exports{"reconciliation": reconcile + " --pack"}
 }
 

@@ -76,9 +76,16 @@ func (s *site) command(role, line string) *exec.Cmd {
 // the output.
 func (s *site) run(role, line string, patterns ...string) string {
 	s.t.Helper()
-	out, err := s.command(role, line).CombinedOutput()
-	if err != nil {
-		s.t.Fatalf("creto %s: %v\n%s", line, err, out)
+	return s.runWithCode(0, role, line, patterns...)
+}
+
+// runWithCode is run for a command that must have another exit code.
+func (s *site) runWithCode(code int, role, line string, patterns ...string) string {
+	s.t.Helper()
+	cmd := s.command(role, line)
+	out, err := cmd.CombinedOutput()
+	if cmd.ProcessState.ExitCode() != code {
+		s.t.Fatalf("creto %s: got %v, want exit code %d:\n%s", line, err, code, out)
 	}
 	for _, pattern := range patterns {
 		if !regexp.MustCompile(pattern).Match(out) {

@@ -130,7 +130,11 @@ func TestStatementSurvivesAChangeOfTeam(t *testing.T) {
 
 	bill := filepath.Join(t.TempDir(), "bill.csv")
 	check(t, os.WriteFile(bill, []byte("request_id,time,model,input_tokens,output_tokens\ndirect,"+month+"-01T00:00:00Z,small,1,1\n"), 0o600))
-	d.creto(t, "inference", "reconcile", bill, "--from", month, "--to", "2100-01")
+	reconcile := exec.CommandContext(t.Context(), d.bin, "inference", "reconcile", bill, "--from", month, "--to", "2100-01")
+	reconcile.Env = d.environ()
+	if out, _ := reconcile.CombinedOutput(); reconcile.ProcessState.ExitCode() != 15 {
+		t.Fatalf("inference reconcile: got %s, want exit code 15:\n%s", reconcile.ProcessState, out)
+	}
 	if want := "0 matched, 0 different, 1 only at the provider, 2 only in Creto"; !strings.Contains(finance.get("spend", 200), want) {
 		t.Errorf("the Spend page lacks %q", want)
 	}

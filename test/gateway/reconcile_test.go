@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"bytes"
+	"encoding/json"
 	"fmt"
 	"net/http"
 	"os"
@@ -94,7 +95,8 @@ func reconcileCalls(t *testing.T, calls, broken int) {
 	run := func(n *tenant, args ...string) (r reconcile.Result) {
 		t.Helper()
 		began := time.Now()
-		n.runJSON(t, &r, slices.Concat([]string{"inference", "reconcile", "bill.csv"}, period, args)...)
+		out := n.runDifferent(t, slices.Concat([]string{"inference", "reconcile", "-o", "json", "bill.csv"}, period, args)...)
+		must(t, json.Unmarshal([]byte(out), &r))
 		t.Logf("reconcile %v took %s", args, time.Since(began))
 		return r
 	}
@@ -125,7 +127,7 @@ func reconcileCalls(t *testing.T, calls, broken int) {
 	}
 	recent := strings.Replace(file[len(file)-1], start.Format(time.RFC3339), start.Add(5*time.Hour).Format(time.RFC3339), 1)
 	writeFile(t, s.path("recent.csv"), file[0]+"\nreq_running"+recent[strings.Index(recent, ","):])
-	if _, err := finance.try(t.Context(), slices.Concat([]string{"inference", "reconcile", "recent.csv", "--fail-on-difference"}, period)...); !strings.Contains(fmt.Sprint(err), "still running") {
+	if _, err := finance.try(t.Context(), slices.Concat([]string{"inference", "reconcile", "recent.csv"}, period)...); !strings.Contains(fmt.Sprint(err), "still running") {
 		t.Errorf("got %v, want a warning about recent calls", err)
 	}
 	if _, err := finance.try(t.Context(), "inference", "reconcile", "bill.csv", "--resolve", "--as", "owner"); err == nil || len(s.openCalls()) != broken {
@@ -171,7 +173,7 @@ func reconcileCalls(t *testing.T, calls, broken int) {
 		"2026-03-14,2026-03-15,Amazon Bedrock,Claude Haiku 4.5,USD,"
 	writeFile(t, s.path("part_0.csv"), part+"1")
 	writeFile(t, s.path("part_1.csv"), part+"2")
-	if out := s.run(t, "inference", "reconcile", "part_0.csv", "part_1.csv", "--pack", "parts"); !strings.Contains(out, "3.00 USD") {
+	if out := s.runDifferent(t, "inference", "reconcile", "part_0.csv", "part_1.csv", "--pack", "parts"); !strings.Contains(out, "3.00 USD") {
 		t.Errorf("got %s, want the sum of both parts", out)
 	}
 	s.run(t, "verify", "parts", "--trust", "trust.txt")
@@ -190,5 +192,5 @@ func reconcileCalls(t *testing.T, calls, broken int) {
 	equal(t, "with --complete", [2]uint64{complete.Resolved, complete.Counts.OnlyCreto}, [2]uint64{1, 0})
 	spent, held, _ = s.budget(s.team, "total")
 	equal(t, "spent and held at the end", [2]int64{spent, held}, [2]int64{throughGateway, 0})
-	t.Log(finance.run(t, slices.Concat([]string{"inference", "reconcile", "bill.csv", "--as", "owner", "--time-zone", "UTC"}, period)...))
+	t.Log(finance.runDifferent(t, slices.Concat([]string{"inference", "reconcile", "bill.csv", "--as", "owner", "--time-zone", "UTC"}, period)...))
 }

@@ -115,5 +115,5 @@ func TestRestoreListsLostEvents(t *testing.T) {
 	})
 	billing.env = append(billing.env, "CRETO_TOKEN_FILE=billing.token")
 	writeFile(t, s.path("bill.csv"), bill)
-	wantText(billing.run(t, "inference", "reconcile", "bill.csv"), "gap of restore", "3, "+strings.TrimRight(provider.Dollars(lost), "0"))
+	wantText(billing.runDifferent(t, "inference", "reconcile", "bill.csv"), "gap of restore", "3, "+strings.TrimRight(provider.Dollars(lost), "0"))
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/base64"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io/fs"
 	"os"
@@ -15,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/nhi"
 	creto "github.com/creto-systems/creto/sdk/go"
 	"github.com/creto-systems/creto/server/datadir"
@@ -130,6 +132,16 @@ func (n *tenant) run(t *testing.T, args ...string) string {
 func (n *tenant) runJSON(t *testing.T, result any, args ...string) {
 	t.Helper()
 	must(t, json.Unmarshal([]byte(n.run(t, append(args, "-o", "json")...)), result))
+}
+
+// runDifferent runs a reconciliation that must find a difference.
+func (n *tenant) runDifferent(t *testing.T, args ...string) string {
+	t.Helper()
+	out, err := n.try(t.Context(), args...)
+	if ended, ok := errors.AsType[*exec.ExitError](err); !ok || ended.ExitCode() != exit.Different {
+		t.Fatalf("got %v, want exit code %d", err, exit.Different)
+	}
+	return out
 }
 
 func theLeader(isLeader bool) bool    { return isLeader }

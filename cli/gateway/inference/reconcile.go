@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -24,7 +23,6 @@ import (
 type reconcileOptions struct {
 	reconcile.Job
 	from, to, csv string
-	fail          bool
 }
 
 func newReconcileCmd(env *cmdenv.Env) *cobra.Command {
@@ -47,7 +45,9 @@ skipped charge of a model service is also listed as only at the provider.
 The finance, billing and auditor roles can compare. With a login that has the finance role, or a
 signing key (--as), the ledger also records the result and the files' digests in that person's name.
 --resolve needs the key of the tenant's authority or a tenant admin, and --pack a role that can
-export the log, such as auditor.`,
+export the log, such as auditor.
+
+The exit code is 15 if anything differs, and otherwise 9 if the comparison is incomplete.`,
 		Example: `  creto inference reconcile bedrock-logs/ --from 2026-11 --to 2026-12
   creto inference reconcile calls.csv --resolve --pack november`,
 		Args: cmdenv.MinOneArg("FILE"),
@@ -67,7 +67,6 @@ export the log, such as auditor.`,
 	f.BoolVar(&o.Complete, "complete", false, "declare that the files have every call from --from to --to, so that --resolve settles the others at zero")
 	f.StringVar(&o.csv, "csv", "", "write every line that does not match to this new file")
 	f.StringVar(&o.Pack, "pack", "", "write an evidence pack for creto verify to this new directory")
-	f.BoolVar(&o.fail, "fail-on-difference", false, "exit with 1 if anything differs or the comparison is incomplete")
 	return c
 }
 
@@ -151,8 +150,12 @@ func runReconcile(ctx context.Context, env *cmdenv.Env, o *reconcileOptions) (er
 	case o.Pack != "":
 		env.Infof("pack written; check it with `creto verify %s --trust FILE`", shellword.Quote(o.Pack))
 	}
-	if problems := result.Problems(); o.fail && len(problems) > 0 {
-		return &exit.Failure{Code: exit.Local, Err: errors.New(strings.Join(problems, "; "))}
+	for _, part := range result.Unchecked() {
+		env.Incomplete("%s", part)
+	}
+	if n := result.Counts; result.Differs() {
+		const text = "the provider's records differ from the log: %d different, %d only at the provider, %d only in Creto"
+		return &exit.Failure{Code: exit.Different, Err: fmt.Errorf(text, n.Different, n.OnlyProvider, n.OnlyCreto)}
 	}
 	return nil
 }
