@@ -3,6 +3,7 @@ package setup
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -54,8 +55,11 @@ func (c *cluster) warnOfMailRemoval() {
 	}
 }
 
-// testArchive checks the archive against the state of a restored node. An archive that this machine
-// cannot read is no error, because only the nodes need access to it, unless a node runs here.
+// ErrArchiveUnchecked means that a backup can be restored, but its archive could not be read.
+var ErrArchiveUnchecked = errors.New("the archive was not checked")
+
+// testArchive checks the archive against the state of a restored node. Only the nodes need access to
+// it, so one that this machine cannot read is unchecked and not broken, unless a node runs here.
 func (s restorer) testArchive(ctx context.Context, nodeDir string) error {
 	log, err := ledger.Open(offline.StateConfig(&datadir.Config{DataDir: nodeDir}))
 	if err != nil {
@@ -79,7 +83,7 @@ func (s restorer) testArchive(ctx context.Context, nodeDir string) error {
 	case err != nil && r.Objects > 0 && bucket.Dir(s.File.Archive) != "" && slices.ContainsFunc(s.File.Nodes(), spec.OnThisMachine):
 		return fmt.Errorf("the backup refers to %d objects of the archive: %w", r.Objects, err)
 	case err != nil:
-		s.Print("The archive was not checked: %v. `creto doctor` reports its missing objects.", err)
+		return cmp.Or(ctx.Err(), fmt.Errorf("%w: %w; run the test where the archive can be read", ErrArchiveUnchecked, err))
 	case r.Lost > 0:
 		s.Print("The archive has lost %d of the %d objects that the backup refers to, as an admin has accepted. Read %d of the others, and verified their digests.",
 			r.Lost, r.Objects, r.Read)

@@ -97,6 +97,10 @@ func TestFileWinsAfterRestore(t *testing.T) {
 	recovery := s.read("creto.recovery")
 	s.do(func(setup *Setup, ctx context.Context) error { return setup.TestRestore(ctx, Newest) }, "error: .*has no `backups`")
 	s.do(func(setup *Setup, ctx context.Context) error { return setup.TestRestore(ctx, s.path("b.creto-backup")) }, "can be restored", succeeds)
+	unmounted := "archive: file://" + s.path("unmounted") + "\nadmins:"
+	s.edit("admins:", unmounted)
+	s.do(func(setup *Setup, ctx context.Context) error { return setup.TestRestore(ctx, s.path("b.creto-backup")) }, "can be restored", "error: the archive was not checked")
+	s.edit(unmounted, "admins:")
 	if s.read("creto.recovery") != recovery {
 		t.Fatal("the test has changed the recovery file")
 	}

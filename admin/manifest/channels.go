@@ -131,7 +131,7 @@ func (p *Plan) planChannels(ctx context.Context, cfg Config, spec *Manifest) ([]
 		if i := slices.IndexFunc(current, func(c channel.Info) bool { return c.GetName() == name }); i >= 0 {
 			have := current[i]
 			if have.Settings == nil {
-				p.Warnings = append(p.Warnings, "the settings of channel "+name+" were not compared: they were erased, or your role cannot read them")
+				p.Unread = append(p.Unread, "the settings of channel "+name+" were not compared: they were erased, or your role cannot read them")
 			}
 			if have.GetType() == want.Type && (have.Settings == nil || have.Settings.Equal(want.Settings)) {
 				continue
@@ -173,13 +173,13 @@ func keptBySetup(ctx context.Context, cfg Config, c channel.Info) bool {
 func (spec *Manifest) exportChannels(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID) error {
 	channels, err := channel.List(ctx, conn, tenant)
 	if status.Code(err) == codes.PermissionDenied {
-		spec.Warnings = append(spec.Warnings, "channels are omitted, because your role cannot read them")
+		spec.Unread = append(spec.Unread, "channels are omitted, because your role cannot read them")
 		return nil
 	}
 	spec.Channels = make(map[string]*Channel)
 	for _, c := range channels {
 		if c.Settings == nil {
-			spec.Warnings = append(spec.Warnings, "channel "+c.GetName()+" is omitted: its settings were erased, or your role cannot read them")
+			spec.Unread = append(spec.Unread, "channel "+c.GetName()+" is omitted: its settings were erased, or your role cannot read them")
 			continue
 		}
 		spec.Channels[c.GetName()] = &Channel{Type: c.GetType(), Settings: *c.Settings}

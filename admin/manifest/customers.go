@@ -145,7 +145,7 @@ func (p *Plan) changeCustomer(ctx context.Context, conn grpc.ClientConnInterface
 	switch code := status.Code(err); {
 	case code == codes.PermissionDenied, code == codes.NotFound, code == codes.OutOfRange:
 		if len(differ) > 0 {
-			p.Warnings = append(p.Warnings, fmt.Sprintf("customer %s: cannot read %s; not compared", step.Name, strings.Join(differ, ", ")))
+			p.Unread = append(p.Unread, fmt.Sprintf("customer %s: cannot read %s; not compared", step.Name, strings.Join(differ, ", ")))
 		}
 		differ = nil
 	case err != nil:

@@ -30,8 +30,9 @@ type Manifest struct {
 
 	SandboxTemplates map[string]*sandboxspec.Template `json:"sandbox_templates,omitempty"`
 
-	// Warnings lists what Export had to omit.
+	// Warnings lists what Export omits on purpose, and Unread what it could not read.
 	Warnings []string `json:"-"`
+	Unread   []string `json:"-"`
 
 	// IDs maps account paths to ledger IDs. It is stored separately, in IDsFile.
 	IDs map[string]nhi.ID `json:"-"`

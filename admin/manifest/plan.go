@@ -58,7 +58,8 @@ type Change struct {
 // Plan lists the differences between a manifest and the ledger in dependency order.
 type Plan struct {
 	Changes  []Change
-	Warnings []string // fields that could not be compared, and likely mistakes in the policy
+	Warnings []string // likely mistakes
+	Unread   []string // what could not be compared
 	Notes    []string // what stays although the files omit it
 
 	ids map[string]nhi.ID

@@ -114,7 +114,7 @@ func identityResolver(ctx context.Context, cfg Config) policy.Resolver {
 func (spec *Manifest) exportPolicy(ctx context.Context, cluster policy.Cluster) error {
 	source, epoch, err := cluster.Published(ctx)
 	if status.Code(err) == codes.PermissionDenied {
-		spec.Warnings = append(spec.Warnings, "the policy is omitted, because your role cannot read it")
+		spec.Unread = append(spec.Unread, "the policy is omitted, because your role cannot read it")
 		return nil
 	}
 	if epoch != 0 {

@@ -125,7 +125,7 @@ func sandboxTemplateText(b *kind.TemplateBody) string {
 func (spec *Manifest) exportSandboxTemplates(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID) (err error) {
 	spec.SandboxTemplates, err = listSandboxTemplates(ctx, conn, tenant)
 	if status.Code(err) == codes.PermissionDenied {
-		spec.Warnings = append(spec.Warnings, "sandbox templates are omitted, because your role cannot read them")
+		spec.Unread = append(spec.Unread, "sandbox templates are omitted, because your role cannot read them")
 		return nil
 	}
 	for _, t := range spec.SandboxTemplates {

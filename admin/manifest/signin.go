@@ -167,7 +167,7 @@ func (spec *Manifest) exportSignIn(ctx context.Context, conn grpc.ClientConnInte
 	b, err := getSignInRules(ctx, conn, tenant)
 	switch {
 	case status.Code(err) == codes.PermissionDenied:
-		spec.Warnings = append(spec.Warnings, "sign-in rules are omitted, because your role cannot read them")
+		spec.Unread = append(spec.Unread, "sign-in rules are omitted, because your role cannot read them")
 		return nil
 	case err == nil && (len(b.Rules) > 0 || b.InferenceURL != ""):
 		spec.SignIn = signInOf(b, accountPath)

@@ -27,6 +27,9 @@ var header = []string{
 	"cost", "currency", "correction", "corrects_day", "product", "partly_unpriced", "team_id", "person_id", "agent_id",
 }
 
+// OwnRowsOnly is why a statement is incomplete if the caller's role has narrowed it.
+const OwnRowsOnly = "your role reads only your own usage"
+
 // File is a statement.
 type File struct {
 	CSV        []byte

@@ -182,10 +182,10 @@ func (env *Env) SayRead(r *cretov1.ReadInfo) {
 	env.Infof("%s read at log size %d, %s (%s)", how, r.GetTreeSize(), InstantNs(r.GetTimeNs()), r.GetTimeQuality())
 }
 
-// SayOwnOnly says beside a table that a login's view is limited to some records, so that an empty
+// SayOwnOnly says that a login's view is limited to some records, so that an empty
 // list or a small total is not taken for the tenant's.
 func (s *Settings) SayOwnOnly(stderr io.Writer, records string) {
-	if s.From["token"] == FromLogin && s.Output == "table" && !s.Quiet {
+	if s.From["token"] == FromLogin {
 		fmt.Fprintln(stderr, "a login shows only", records)
 	}
 }

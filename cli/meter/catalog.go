@@ -368,7 +368,7 @@ Imported history counts at its event time. A recurring meter starts from its lev
 				return err
 			}
 			if !r.GetWhole() {
-				env.Infof("some events in this range were pruned and are not counted; `creto usage query` still includes their usage")
+				env.Incomplete("some events in this range were pruned and are not counted; `creto usage query` still includes their usage")
 			}
 			env.SayRead(r.GetRead())
 			return cmdenv.PrintList(env, cmdenv.Map(r.GetRows(), func(p *cretov1.MeterRow) meterRow {

@@ -229,7 +229,7 @@ was in force. A file or a hash prices the whole range.
 				env.Infof("warning: costs count where their accounts are now, but some moved after their usage (accounts: %d); pass --at-time-of-use to keep costs with the team of that time", n)
 			}
 			if !r.GetExact() {
-				env.Infof("the cost is incomplete: %s", r.GetWhy())
+				env.Incomplete("%s", r.GetWhy())
 			}
 			if n := r.GetReversedLater(); n > 0 {
 				env.Infof("excludes usage reversed after this range (reports: %d); the range's invoice and proof include it, and a later invoice adjusts it", n)
@@ -296,7 +296,7 @@ func sayUnresolved(ctx context.Context, env *cmdenv.Env, cl *creto.Client, req *
 	calls, err := unresolved.List(ctx, cl, req)
 	cost := calls.Cost()
 	if err != nil {
-		env.Infof("warning: cannot check for unresolved calls, which the cost excludes: %v", err)
+		env.Incomplete("cannot check for unresolved calls, which the cost excludes: %v", err)
 	} else if len(cost) > 0 {
 		env.Infof("warning: the cost is that of settled calls, %s; `creto inference calls --unresolved` lists the calls", cost.Phrase())
 	}

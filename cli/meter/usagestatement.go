@@ -29,7 +29,8 @@ corrects_day names the day that it belongs to:
   late_call    a model call of an earlier day was settled or resolved
   adjustment   a reversal or a backdated price book changed the cost of an earlier period
 
-A name that was erased, or that you may not read, appears as its ID.`,
+A name that was erased, or that you may not read, appears as its ID. The exit code is 9 if rows may be
+missing, as when your role reads only your own usage.`,
 		Annotations: map[string]string{cmdenv.WritesCSV: "true"},
 		Example:     "  creto usage statement 2026-12 >statement-2026-12.csv\n  creto usage statement --from 2026-10 --to 2027-01 --account engineering",
 		Args:        cobra.MaximumNArgs(1),
@@ -57,8 +58,10 @@ A name that was erased, or that you may not read, appears as its ID.`,
 			if err != nil {
 				return err
 			}
-			if env.Settings.From["token"] == cmdenv.FromLogin {
-				env.Infof("warning: a login reads only its own agent's usage, whatever your roles; for more, run `creto login --role finance`")
+			if file.Incomplete == statement.OwnRowsOnly || env.Settings.From["token"] == cmdenv.FromLogin {
+				env.Incomplete("%s; for everybody's, run `creto login --role finance` or use a token with the billing role", statement.OwnRowsOnly)
+			} else if file.Incomplete != "" {
+				env.Incomplete("%s", file.Incomplete)
 			}
 			if file.Open {
 				env.Infof("the period has not ended, so its statement can still change")
@@ -67,9 +70,6 @@ A name that was erased, or that you may not read, appears as its ID.`,
 				env.Infof("warning: rows marked partly_unpriced exclude usage without a price")
 			}
 			saySalesOnly(env, file.SalesOnly)
-			if file.Incomplete != "" {
-				env.Infof("warning: %s", file.Incomplete)
-			}
 			if file.Estimated {
 				env.Infof("warning: some rows have an estimated price, because the price book does not list their model (--mark-estimates shows which); %s", cmdenv.AddPriceHint)
 			}

@@ -39,7 +39,7 @@ func (r *Reader) statement(ctx context.Context, s *Spend, req *cretov1.QueryCost
 		return InputError("This statement takes too long for the console. Reload to continue it, or run creto usage statement.")
 	case err != nil:
 		return err
-	case file.Incomplete != "":
+	case file.Incomplete != "" && file.Incomplete != statement.OwnRowsOnly: // a member's page says whose it is
 		return inputErrorf("The statement is incomplete: %s. To get it anyway, run creto usage statement.", file.Incomplete)
 	}
 	s.statement = file.CSV

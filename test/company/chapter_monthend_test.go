@@ -52,6 +52,13 @@ func monthEnd(t *testing.T, c *company) {
 	}
 	wantText(t, exported.stdout, address("ada"))
 
+	// Without the finance role, a script cannot take a person's own rows for the company's.
+	own := c.people["ada"].try(t, "usage", "statement", "--from", from, "--to", to)
+	if own.code != 9 || len(sumCost(t, own.stdout, "person")) != 1 {
+		t.Fatalf("want only ada's rows, and exit code 9:\n%s", own)
+	}
+	wantText(t, own.stderr, "creto login --role finance")
+
 	// Every line of the providers' files matches a call, and the ledger records who compared them.
 	for name, p := range c.providers {
 		// The gateway records a probe some time after the provider has billed it.
@@ -59,7 +66,7 @@ func monthEnd(t *testing.T, c *company) {
 			lines := billLines(p.Bill(), c.founded)
 			finance.write(t, name+".csv", "request_id,time,model,input_tokens,output_tokens,cost\n"+strings.Join(lines, ""))
 			r := finance.try(t, "inference", "reconcile", name+".csv", "--deployment", name,
-				"--from", from, "--to", to, "--fail-on-difference", "-o", "json")
+				"--from", from, "--to", to, "-o", "json")
 			var result struct {
 				Matched int
 				Counts  struct {
@@ -118,14 +125,16 @@ func skippedChargeFails(t *testing.T, c *company, finance, auditor *person) {
 	day := c.founded.UTC().Format(time.DateOnly) + "," + c.founded.UTC().AddDate(0, 0, 1).Format(time.DateOnly)
 	finance.write(t, "cloud.csv", "ChargePeriodStart,ChargePeriodEnd,BilledCost,BillingCurrency,ServiceName,ChargeDescription\n"+
 		day+",4100,USD,Vertex AI,Video generation\n"+day+",12,USD,Cloud Storage,Standard storage\n")
-	r := finance.try(t, "inference", "reconcile", "cloud.csv", "--fail-on-difference")
-	if r.code != 1 {
+	r := finance.try(t, "inference", "reconcile", "cloud.csv")
+	if r.code != 15 {
 		t.Fatalf("want the skipped charge to fail:\n%s", r)
 	}
 	find(t, r.stdout, `model_service +Vertex AI: Video generation +1 +(4100.00 USD)`)
 	find(t, r.stdout, `other_service +Cloud Storage +1 +(12.00 USD)`)
 	wantText(t, finance.browser.Get(t, c.console("/spend")).Body, "Rows skipped without a comparison: 2.")
-	auditor.creto(t, "inference", "reconcile", finance.path("cloud.csv"), "--pack", auditor.path("cloud"))
+	if r := auditor.try(t, "inference", "reconcile", finance.path("cloud.csv"), "--pack", auditor.path("cloud")); r.code != 15 {
+		t.Fatalf("want a pack, and the difference in the exit code:\n%s", r)
+	}
 	c.evidence.verify(t, auditor.path("cloud"), "1 only at the provider", "rows skipped: 2", "4100.00 USD")
 }
 

@@ -11,6 +11,7 @@ func namesInTables(t *testing.T, c *company) {
 	cost := ada.try(t, "usage", "cost", "--by-chain")
 	wantText(t, cost.stdout, address("ada")+" > ada-agent")
 	wantText(t, cost.stderr, "a login shows only your own agent's cost")
+	wantText(t, ada.try(t, "usage", "cost", "-o", "csv").stderr, "a login shows only your own agent's cost")
 	find(t, c.people["eve"].creto(t, "approval", "list"), `quota\.raise +account:eve-agent +`+address("eve"))
 
 	t.Run("a teammate's request", func(t *testing.T) {

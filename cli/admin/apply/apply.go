@@ -94,7 +94,7 @@ func NewDiffCmd(env *cmdenv.Env) *cobra.Command {
 	var prune bool
 	c := &cobra.Command{
 		Use: "diff", Short: "Compare YAML configuration with the ledger",
-		Long:    "Compare YAML configuration with the ledger. Exits with 0 if they match and 2 if they differ." + filesHelp,
+		Long:    "Compare YAML configuration with the ledger. Exits with 0 if they match, 2 if they differ, and 9 if\nthe rest matches but a part cannot be read." + filesHelp,
 		Example: "  creto diff -f quotas/\n  creto diff -f quotas/ -o json",
 		Args:    cmdenv.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
@@ -227,6 +227,9 @@ func printWarnings(env *cmdenv.Env, plan *manifest.Plan) {
 	}
 	for _, w := range plan.Warnings {
 		env.Infof("warning: %s", w)
+	}
+	for _, part := range plan.Unread {
+		env.Incomplete("%s", part)
 	}
 }
 

@@ -42,6 +42,9 @@ Customers' personal data and secrets are omitted. Price books appear as hashes, 
 				for _, w := range m.Warnings {
 					env.Infof("warning: %s", w)
 				}
+				for _, part := range m.Unread {
+					env.Incomplete("%s", part)
+				}
 				env.Infof("exported %d accounts, %d meters, %d quotas, %d customers and %d price books to %s",
 					len(m.Accounts), len(m.Meters), len(m.Quotas), len(m.Customers), len(m.Prices), filepath.Join(dir, manifest.ExportFile))
 				return nil

@@ -73,6 +73,11 @@ before it takes effect.`,
 					if err != nil {
 						return err
 					}
+					for _, v := range r.GetVoters() {
+						if v.GetError() != "" {
+							env.Incomplete("the level of %s is unknown: %s", v.GetNodeId(), v.GetError())
+						}
+					}
 					return env.PrintObject(viewFinalize(r))
 				})
 			}

@@ -194,7 +194,10 @@ Without flags, this checks the files in ./policy.
 		Args:        cmdenv.NoArgs,
 		Annotations: map[string]string{cmdenv.LocalOnly: "1"},
 		RunE: func(*cobra.Command, []string) error {
-			if chk == (policyFiles{}) && policy.HasFiles(defaultPolicyDir) {
+			if chk == (policyFiles{}) {
+				if !policy.HasFiles(defaultPolicyDir) {
+					return exit.UsageError(errors.New("./policy has no policy files"), "pass --dir, --hard, --soft or --chains")
+				}
 				chk.dir = defaultPolicyDir
 			}
 			if _, err := chk.read(env, func(text string) (nhi.ID, error) {
@@ -204,9 +207,6 @@ Without flags, this checks the files in ./policy.
 				return policy.PlaceholderID(text)
 			}); err != nil {
 				return err
-			}
-			if chk == (policyFiles{}) {
-				env.Infof("warning: checked only the default policy, because ./policy has no policy files; pass --dir, --hard, --soft or --chains")
 			}
 			env.Infof("the policy is valid")
 			return nil

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"slices"
 
+	"github.com/creto-systems/creto/billing/statement"
 	"github.com/creto-systems/creto/ledger/verify"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
@@ -39,6 +40,7 @@ func (o Owner) Filter(req, resp any) bool {
 		r.Partial = true // other IDs were dropped from the request
 	case *cretov1.QueryCostResponse:
 		r.ReversedLater = 0 // counts the whole tenant's reports
+		o.markOwnStatement(req, r)
 	case *cretov1.GetQuotaResponse:
 		asked, _ := req.(*cretov1.GetQuotaRequest)
 		for _, c := range r.Counters {
@@ -46,6 +48,14 @@ func (o Owner) Filter(req, resp any) bool {
 		}
 	}
 	return true
+}
+
+// markOwnStatement keeps a narrowed statement from passing for the tenant's. Only its last message has Read.
+func (o Owner) markOwnStatement(req any, r *cretov1.QueryCostResponse) {
+	q, _ := req.(*cretov1.QueryCostRequest)
+	if q.GetStatement() && (o.is(q.GetAgent()) || o.is(q.GetOwner())) && r.GetRead() != nil && r.GetExact() {
+		r.Exact, r.Why = false, statement.OwnRowsOnly
+	}
 }
 
 func (o Owner) hidesEvent(e *cretov1.EventView) bool {
