@@ -99,6 +99,15 @@ var Breaks = []Break{
 		Old:       "-- sh -c env @openai/codex@latest",
 		New:       "--client generic -- sh -c env @openai/codex@latest",
 	},
+	script(chosenTrust, "verify.txt", "exit 0 creto verify files/event-signed-alone\n", "exit 1 creto verify files/event-signed-alone\n"),
+	script(chosenTrust, "verify.txt", "exit 0 creto verify files/event-signed-alone -q\nstdout '^own-keys files/event-signed-alone$'\n", ""),
+	script(chosenTrust, "verify.txt", "exit 0 creto verify files/event-signed-alone -o json\nstdout '\"verdict\": \"own_keys\"'\nstdout '\"caution\": \"the keys came with the file'\n", ""),
+	script(undecidable, "policy_replay.txt", "exec creto policy replay log --trust trust.txt\n", "exit 9 creto policy replay log --trust trust.txt\n"),
+	script("`diff`, `apply` and `export` with settings that your role cannot read", "customer.txt", "exec creto apply -f shop --yes --token-file narrow", "exit 9 creto apply -f shop --yes --token-file narrow"),
+	script(undecidable, "policy_replay.txt", "exec creto policy replay\n", "exit 9 creto policy replay\n"),
+	script("`creto policy check` fails without policy files.", "starters.txt", "exec creto policy check\nstderr 'checked only the default policy'", "exit 1 creto policy check\nstderr 'no policy files'"),
+	script(chosenTrust, "verify_unknown.txt", "exit 14 creto verify files/trust.txt\nstdout", "exit 1 creto verify files/trust.txt\nstderr"),
+	{Changelog: "`--fail-on-difference` is gone", Test: "TestCommandsAndFlags", Report: "creto inference reconcile --fail-on-difference: removed"},
 	{Changelog: "`--keep` is gone.", Test: "TestCommandsAndFlags", Report: "creto budget set --keep: removed"},
 	{Changelog: "`--keep` is gone.", Test: "TestCommandsAndFlags", Report: "creto quota set --keep: removed"},
 	{
@@ -201,6 +210,8 @@ const (
 	twoReadings = "A value with two readings is an error"
 	applyStrict = "`creto apply --strict` is gone"
 	amountUnits = "An amount or limit of a meter with a scale needs its unit"
+	undecidable = "`policy replay` with undecidable calls"
+	chosenTrust = "Verification needs a trust file that you chose."
 	cachePrices = "A model without a family needs its cache prices"
 )
 
