@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/grpc"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
 	"github.com/creto-systems/creto/cli/exit"
@@ -375,7 +376,7 @@ func follow(ctx context.Context, env *cmdenv.Env, cl *creto.Client, tenant []byt
 }
 
 // followViews is follow for callers that also need the server's message.
-func followViews(ctx context.Context, cl *creto.Client, req *cretov1.TailEventsRequest, add func(*cretov1.EventView, eventView) error) error {
+func followViews(ctx context.Context, cl grpc.ClientConnInterface, req *cretov1.TailEventsRequest, add func(*cretov1.EventView, eventView) error) error {
 	f := req.GetFilter()
 	if f.FromIndex == 0 { // which would stand for what comes next: every leaf has a time
 		f.FromTimeNs = max(f.FromTimeNs, 1)

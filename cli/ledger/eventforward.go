@@ -6,22 +6,18 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 	"golang.org/x/sync/errgroup"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
 	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/evidence/ocsf"
 	"github.com/creto-systems/creto/internal/textfile"
 	"github.com/creto-systems/creto/meter/kafka"
-	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
@@ -31,11 +27,12 @@ import (
 const flushGrace = 10 * time.Second
 
 type forwardOptions struct {
-	kafka                      kafka.Config
-	brokers, secretFile, kinds string
-	syslog                     ocsf.SyslogConfig
-	file                       string
-	system, parameters         bool
+	kafka               kafka.Config
+	brokers, secretFile string
+	kinds               []string // all if empty
+	syslog              ocsf.SyslogConfig
+	file                string
+	system, parameters  bool
 }
 
 // log returns the tenant whose log is forwarded, or zero for the system log.
@@ -48,6 +45,7 @@ func (o *forwardOptions) log(env *cmdenv.Env) (nhi.ID, error) {
 
 func newEventForwardCmd(env *cmdenv.Env) *cobra.Command {
 	var o forwardOptions
+	var kinds string
 	cmd := &cobra.Command{
 		Use: "forward", Short: "Stream events to Kafka, syslog or a file",
 		Long: `Send every event to one destination, and keep following the log. The --cursor file stores the
@@ -60,20 +58,26 @@ Syslog uses TLS and is at least once: discard duplicates by metadata.uid.
 reversals also have the payer, which is the account that was charged, and the dimensions. Messages
 are keyed by payer, or else by account, so each account's events stay in order.
 
-Usage has the kind usage if it names an account, and usage.external if it names an external ID.
-Reversals have the kind usage.reverse.
+Delivery to Kafka is at least once: discard duplicates by leaf_hash.
 
-Delivery to Kafka is at least once: use the creto-index header to discard duplicates after a crash.`,
-		Example: `  creto event forward --kafka broker1:9092,broker2:9092 --topic usage --cursor usage.cursor --kind usage,usage.external,usage.reverse
+--kind usage includes usage.external, which names an external ID instead of an account. --kind
+inference.settle includes the calls that were resolved by hand. Reversals have the kind usage.reverse.`,
+		Example: `  creto event forward --kafka broker1:9092,broker2:9092 --topic usage --cursor usage.cursor --kind usage,usage.reverse
   creto event forward --syslog siem.example.org:6514 --syslog-ca siem-ca.pem --cursor siem.cursor
   creto event forward --system --file system.jsonl --cursor system.cursor`,
 		Args: cmdenv.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
+		RunE: func(cmd *cobra.Command, _ []string) (err error) {
 			if err := checkDestination(cmd.Flags(), &o); err != nil {
+				return err
+			}
+			if o.kinds, err = parseKinds(kinds); err != nil {
 				return err
 			}
 			if o.file != "" || o.syslog.Addr != "" {
 				return runForwardOCSF(cmd.Context(), env, &o)
+			}
+			if o.kafka.Brokers = splitList(o.brokers); !cmd.Flags().Changed("kafka-tls") {
+				o.kafka.TLS = kafka.NeedsTLS(o.kafka.Brokers)
 			}
 			return runForward(cmd.Context(), env, &o)
 		},
@@ -82,8 +86,8 @@ Delivery to Kafka is at least once: use the creto-index header to discard duplic
 	f.StringVar(&o.brokers, "kafka", "", "comma-separated broker addresses (host:port)")
 	f.StringVar(&c.Topic, "topic", "", "destination topic; must exist unless the brokers create topics automatically")
 	f.StringVar(&c.Cursor, "cursor", "", "file that stores the stream position")
-	f.StringVar(&o.kinds, "kind", "", "forward only these event kinds, separated by commas (default: all)")
-	f.BoolVar(&c.TLS, "kafka-tls", false, "connect to the brokers with TLS")
+	f.StringVar(&kinds, "kind", "", "forward only these event kinds, separated by commas (default: all)")
+	f.BoolVar(&c.TLS, "kafka-tls", false, "connect to the brokers with TLS (default: true unless all are on loopback)")
 	f.StringVar(&c.CAFile, "kafka-ca", "", "PEM file with the brokers' CA certificates, instead of the system's; implies --kafka-tls")
 	f.StringVar(&c.CertFile, "kafka-cert", "", "PEM file with a client certificate for the brokers; implies --kafka-tls")
 	f.StringVar(&c.KeyFile, "kafka-key", "", "PEM file with the private key of --kafka-cert")
@@ -125,10 +129,10 @@ func checkDestination(flags *pflag.FlagSet, o *forwardOptions) (err error) {
 
 func runForward(ctx context.Context, env *cmdenv.Env, o *forwardOptions) error {
 	c := o.kafka
-	if o.brokers == "" || c.Topic == "" || c.Cursor == "" {
+	if len(c.Brokers) == 0 || c.Topic == "" || c.Cursor == "" {
 		return exit.UsageError(errors.New("--kafka, --topic and --cursor are required"), "for OCSF events, pass --cursor with --syslog or --file instead")
 	}
-	c.Brokers, c.Logf = splitList(o.brokers), env.Infof
+	c.Logf = env.Infof
 	if o.secretFile != "" {
 		c.Token = func() (string, error) {
 			b, err := textfile.Read(o.secretFile, 64<<10)
@@ -143,6 +147,7 @@ func runForward(ctx context.Context, env *cmdenv.Env, o *forwardOptions) error {
 	if err != nil {
 		return err
 	}
+	c.Log = ocsf.LogName(tenant)
 	sink, err := kafka.Open(c)
 	if err != nil {
 		return exit.LocalError(err)
@@ -153,19 +158,13 @@ func runForward(ctx context.Context, env *cmdenv.Env, o *forwardOptions) error {
 			return err // a wrong address is no outage to wait for
 		}
 		if err := sink.Ping(ctx); err != nil {
-			return exit.LocalError(err, "check --kafka, and that --kafka-tls, --kafka-mechanism and the credentials match the brokers' listener")
-		}
-		kinds := splitList(o.kinds)
-		if slices.Contains(kinds, kind.Usage) && !slices.Contains(kinds, kind.ExternalUsage) {
-			env.Infof("warning: --kind usage leaves out usage that names an external ID; add %s to forward it", kind.ExternalUsage)
-		}
-		if slices.Contains(kinds, kind.CallSettle) && !slices.Contains(kinds, kind.CallResolved) {
-			env.Infof("warning: --kind %s leaves out calls that were resolved by hand; add %s to forward them", kind.CallSettle, kind.CallResolved)
+			return exit.LocalError(err, "check --kafka, and that --kafka-tls, --kafka-mechanism and the credentials match the brokers' listener; "+
+				"brokers without TLS need --kafka-tls=false")
 		}
 		env.Infof("forwarding from index %d to %s on %s", sink.Next(), c.Topic, o.brokers)
 		g, gctx := errgroup.WithContext(ctx)
 		g.Go(func() error { return exit.LocalOr(sink.Run(gctx)) })
-		g.Go(func() error { return forward(gctx, env, cl, tenant[:], kinds, sink) })
+		g.Go(func() error { return forward(gctx, env, cl, tenant, o, sink) })
 		if err := g.Wait(); err != nil {
 			return err
 		}
@@ -179,12 +178,12 @@ func runForward(ctx context.Context, env *cmdenv.Env, o *forwardOptions) error {
 func splitList(value string) []string { return strings.Fields(strings.ReplaceAll(value, ",", " ")) }
 
 // forward puts events into the sink until ctx ends.
-func forward(ctx context.Context, env *cmdenv.Env, cl *creto.Client, tenant []byte, kinds []string, sink *kafka.Sink) error {
+func forward(ctx context.Context, env *cmdenv.Env, cl *creto.Client, tenant nhi.ID, o *forwardOptions, sink *kafka.Sink) error {
 	fetch := func(index uint64) (*cretov1.EventView, error) {
-		resp, err := cretov1.NewEventServiceClient(cl).GetEvent(ctx, &cretov1.GetEventRequest{Tenant: tenant, Index: index, WithoutSignature: true})
+		resp, err := cretov1.NewEventServiceClient(cl).GetEvent(ctx, &cretov1.GetEventRequest{Tenant: tenant[:], Index: index, WithoutSignature: true})
 		return resp.GetEvent(), err
 	}
-	return followKinds(ctx, env, cl, tenant, sink.Next(), kinds, "records have no payer and no dimensions", func(p *cretov1.EventView, e eventView, withPayload bool) error {
+	return o.follow(ctx, env, cl, tenant, sink, "records have no payer and no dimensions", func(p *cretov1.EventView, e eventView, withPayload bool) error {
 		r := forwardRecord{eventView: e}
 		if withPayload {
 			if err := r.addUsage(p, fetch); err != nil {
@@ -195,36 +194,10 @@ func forward(ctx context.Context, env *cmdenv.Env, cl *creto.Client, tenant []by
 		if err := cmdenv.WriteJSON(&b, r, ""); err != nil {
 			return err
 		}
-		err := sink.Put(ctx, uint64(e.Index), []byte(cmp.Or(r.Payer, e.Account)), bytes.TrimSuffix(b.Bytes(), []byte("\n")))
+		err := sink.Put(ctx, markOf(p), []byte(cmp.Or(r.Payer, e.Account)), bytes.TrimSuffix(b.Bytes(), []byte("\n")))
 		if ctx.Err() != nil {
 			return nil
 		}
 		return exit.LocalOr(err)
-	})
-}
-
-// followKinds passes the events of the given kinds, or all, to add until ctx ends. If the caller
-// may not read payloads, it warns with the consequence and continues without them.
-func followKinds(ctx context.Context, env *cmdenv.Env, cl *creto.Client, tenant []byte, from uint64, kinds []string, consequence string,
-	add func(p *cretov1.EventView, e eventView, withPayload bool) error,
-) error {
-	req := &cretov1.TailEventsRequest{Tenant: tenant, Filter: &cretov1.EventFilter{FromIndex: from}, WithPayload: true, WithoutSignatures: true}
-	if len(kinds) == 1 { // the server filters by one kind at most
-		req.Filter.Kind = kinds[0]
-	}
-	put := func(p *cretov1.EventView, e eventView) error {
-		if len(kinds) > 0 && !slices.Contains(kinds, e.Kind) {
-			return nil
-		}
-		return add(p, e, req.WithPayload)
-	}
-	return env.RetryStream(ctx, req.Filter.GetFromIndex, func() error {
-		err := followViews(ctx, cl, req, put)
-		if req.WithPayload && status.Code(err) == codes.PermissionDenied {
-			env.Infof("warning: without the permission event.payload, %s", consequence)
-			req.WithPayload = false
-			return followViews(ctx, cl, req, put)
-		}
-		return err
 	})
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc/codes"
@@ -38,17 +37,12 @@ func runForwardOCSF(ctx context.Context, env *cmdenv.Env, o *forwardOptions) err
 			return err
 		}
 		defer func() { err = cmp.Or(err, exit.LocalOr(to.Close())) }()
-		if last, ok := to.Last(); ok {
-			if err := checkSameHistory(ctx, cl, tenant, last, o.kafka.Cursor); err != nil {
-				return err
-			}
-		}
-		from, events := to.Next(), make(chan *ocsf.Event)
-		env.Infof("forwarding from index %d to %s", from, cmp.Or(o.file, o.syslog.Addr))
+		events := make(chan *ocsf.Event)
+		env.Infof("forwarding from index %d to %s", to.Next(), cmp.Or(o.file, o.syslog.Addr))
 		g, ctx := errgroup.WithContext(ctx)
 		g.Go(func() error { return exit.LocalOr(ocsf.Deliver(ctx, to, events)) })
 		g.Go(func() error {
-			return followKinds(ctx, env, cl, tenant[:], from, splitList(o.kinds), "events have no body and no detail", func(p *cretov1.EventView, view eventView, _ bool) error {
+			return o.follow(ctx, env, cl, tenant, to, "events have no body and no detail", func(p *cretov1.EventView, view eventView, _ bool) error {
 				entry := ocsf.Entry{
 					Tenant: tenant, Leaf: p.GetLeaf(), Payload: p.GetPayload(), Detail: p.GetDetail(), Suspect: p.GetSuspect(),
 					BodyType: body.TypeOf(view.Kind), View: view,
@@ -111,19 +105,4 @@ func openDestination(ctx context.Context, env *cmdenv.Env, o *forwardOptions, te
 		return nil, exit.LocalError(err, "check that --syslog is the receiver's TLS port, that --syslog-ca has its CA, and that it accepts --syslog-cert")
 	}
 	return s, exit.LocalOr(err)
-}
-
-// checkSameHistory fails if the log no longer has the last delivered event at its index.
-func checkSameHistory(ctx context.Context, cl *creto.Client, tenant nhi.ID, last ocsf.Mark, cursor string) error {
-	resp, err := cretov1.NewEventServiceClient(cl).GetEvent(ctx, &cretov1.GetEventRequest{Tenant: tenant[:], Index: last.Index, WithoutSignature: true})
-	switch code := status.Code(err); {
-	case code == codes.OutOfRange: // pruned
-		return nil
-	case code == codes.NotFound, err == nil && cmdenv.HexOf(resp.GetEvent().GetLeafHash()) != last.UID:
-		return &exit.Failure{
-			Code: exit.Consistency, Err: fmt.Errorf("event %d in the log is not the one that cursor %s has forwarded", last.Index, cursor),
-			Hints: []string{`if the cluster was restored from a backup, set "next" in the cursor to the log's size at that backup, or to 0`},
-		}
-	}
-	return err
 }

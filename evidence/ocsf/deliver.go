@@ -3,6 +3,8 @@ package ocsf
 import (
 	"context"
 	"time"
+
+	"github.com/creto-systems/creto/internal/cursor"
 )
 
 const (
@@ -18,7 +20,7 @@ type Destination interface {
 	// Next returns the index of the first entry to deliver.
 	Next() uint64
 	// Last returns the last event that is known to have been delivered, if any.
-	Last() (Mark, bool)
+	Last() (cursor.Mark, bool)
 	Close() error
 
 	// add adds an event to the current batch and returns the batch's size in bytes.

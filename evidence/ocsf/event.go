@@ -162,8 +162,8 @@ var (
 // otherID is the ID of an activity that the schema does not list. The event names it.
 const otherID = 99
 
-// logName identifies a log in events and cursors.
-func logName(tenant nhi.ID) string {
+// LogName identifies a log in events and cursors.
+func LogName(tenant nhi.ID) string {
 	if tenant.IsZero() {
 		return "system"
 	}
@@ -179,7 +179,7 @@ func New(in Entry) (*Event, error) {
 	hash, at := verify.LeafHash(in.Leaf), time.Unix(0, leaf.Time).UTC()
 	e := &Event{
 		Time: at.UnixMilli(), StatusID: 1, Status: "Success", StatusCode: leaf.Outcome.Code.String(),
-		Metadata: metadata{UID: hex.EncodeToString(hash[:]), Version: Version, LogName: logName(in.Tenant), EventCode: leaf.Kind},
+		Metadata: metadata{UID: hex.EncodeToString(hash[:]), Version: Version, LogName: LogName(in.Tenant), EventCode: leaf.Kind},
 		Actor:    actor{AppName: product},
 		Unmapped: unmapped{Entry: in.View},
 		index:    leaf.Index, at: at,

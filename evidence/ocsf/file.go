@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/creto-systems/creto/internal/cursor"
 	"github.com/creto-systems/creto/nhi"
 )
 
@@ -27,9 +28,9 @@ const (
 type File struct {
 	path   string
 	file   *os.File
-	cursor *cursor
+	cursor *cursor.Cursor
 	batch  []byte
-	last   Mark // of the batch
+	last   cursor.Mark // of the batch
 }
 
 // OpenFile opens or creates the output file and finds the position to resume from.
@@ -37,7 +38,7 @@ func OpenFile(path, cursorPath string, tenant nhi.ID) (*File, error) {
 	if filepath.Clean(path) == filepath.Clean(cursorPath) {
 		return nil, fmt.Errorf("%s cannot be both the output and the cursor", path)
 	}
-	c, err := openCursor(cursorPath, tenant, "file")
+	c, err := cursor.Open(cursorPath, LogName(tenant), cursor.File)
 	if err != nil {
 		return nil, err
 	}
@@ -52,11 +53,11 @@ func OpenFile(path, cursorPath string, tenant nhi.ID) (*File, error) {
 func (f *File) Next() uint64 { return f.cursor.Next }
 
 // Last implements [Destination].
-func (f *File) Last() (Mark, bool) { return f.cursor.mark() }
+func (f *File) Last() (cursor.Mark, bool) { return f.cursor.Delivered() }
 
 // Close implements [Destination].
 func (f *File) Close() error {
-	defer f.cursor.close()
+	defer f.cursor.Close()
 	if f.file == nil {
 		return nil
 	}
@@ -106,7 +107,7 @@ func (f *File) recover() error {
 		n := min(len(line), len(linePrefix))
 		torn := line[len(line)-1] != '\n' && string(line[:n]) == linePrefix[:n]
 		// After a power failure, blocks that were not synced can read as zeros.
-		if c.stored && (torn || bytes.IndexByte(line, 0) >= 0) {
+		if c.Stored() && (torn || bytes.IndexByte(line, 0) >= 0) {
 			return os.Truncate(f.path, whole)
 		}
 		return fmt.Errorf("%s has content at byte %d that is not an event of log %s; use another file", f.path, offset, c.Log)
@@ -160,7 +161,7 @@ func (f *File) save() error {
 		return err
 	}
 	f.cursor.Offset = info.Size()
-	return f.cursor.save()
+	return f.cursor.Save()
 }
 
 func (f *File) add(_ context.Context, e *Event) (int, error) {
@@ -171,7 +172,7 @@ func (f *File) add(_ context.Context, e *Event) (int, error) {
 		}
 		f.batch = append(append(f.batch, line...), '\n')
 	}
-	f.last = Mark{e.index, e.Metadata.UID}
+	f.last = cursor.Mark{Index: e.index, UID: e.Metadata.UID}
 	return len(f.batch), nil
 }
 
@@ -190,6 +191,6 @@ func (f *File) commit(context.Context) error {
 		return errors.Join(err, f.recover())
 	}
 	f.batch = f.batch[:0]
-	f.cursor.advance(f.last)
+	f.cursor.Advance(f.last)
 	return f.save()
 }

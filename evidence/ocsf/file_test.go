@@ -112,7 +112,7 @@ func TestFileRefusesOtherContent(t *testing.T) {
 		{"my notes", "", "is not an event of log"},
 		{"\x00binary", "", "is not an event of log"},
 		{strings.ReplaceAll(string(lines(t, 0, 1)), tenant.String(), "system"), "", "is not an event of log"},
-		{"", "17\n", "is not the cursor of a file or syslog forwarder"}, // Kafka's
+		{"", "17\n", "is not the cursor of this forwarder"}, // Kafka's
 		{"", `{"log":"system","destination":"file","next":9}`, `belongs to log "system"`},
 		{"", `{"log":"` + tenant.String() + `","destination":"syslog","next":9}`, `destination "syslog"`},
 	} {

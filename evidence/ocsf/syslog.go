@@ -14,6 +14,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/creto-systems/creto/internal/cursor"
 	"github.com/creto-systems/creto/internal/pemfile"
 	"github.com/creto-systems/creto/internal/textfile"
 	"github.com/creto-systems/creto/nhi"
@@ -55,10 +56,10 @@ type SyslogConfig struct {
 type Syslog struct {
 	cfg      SyslogConfig
 	hostname string
-	cursor   *cursor
+	cursor   *cursor.Cursor
 	conn     *connection // nil if the batch has not been sent, or must be sent again
 	batch    []byte
-	last     Mark // of the batch
+	last     cursor.Mark // of the batch
 }
 
 // OpenSyslog reads the cursor and checks that the receiver accepts a connection.
@@ -69,7 +70,7 @@ func OpenSyslog(ctx context.Context, cfg SyslogConfig) (*Syslog, error) {
 	if (cfg.CertFile == "") != (cfg.KeyFile == "") {
 		return nil, errors.New("a client certificate for syslog needs both a certificate file and a key file")
 	}
-	c, err := openCursor(cfg.Cursor, cfg.Tenant, "syslog")
+	c, err := cursor.Open(cfg.Cursor, LogName(cfg.Tenant), cursor.Syslog)
 	if err != nil {
 		return nil, err
 	}
@@ -77,7 +78,7 @@ func OpenSyslog(ctx context.Context, cfg SyslogConfig) (*Syslog, error) {
 	if err = s.flush(ctx); err != nil { // an empty batch
 		err = fmt.Errorf("%w %s: %w", ErrConnect, cfg.Addr, err)
 	} else {
-		err = c.save()
+		err = c.Save()
 	}
 	if err != nil {
 		return nil, errors.Join(err, s.Close())
@@ -98,12 +99,12 @@ func hostname() string {
 func (s *Syslog) Next() uint64 { return s.cursor.Next }
 
 // Last implements [Destination].
-func (s *Syslog) Last() (Mark, bool) { return s.cursor.mark() }
+func (s *Syslog) Last() (cursor.Mark, bool) { return s.cursor.Delivered() }
 
 // Close implements [Destination].
 func (s *Syslog) Close() error {
 	s.disconnect()
-	s.cursor.close()
+	s.cursor.Close()
 	return nil
 }
 
@@ -128,7 +129,7 @@ func (s *Syslog) add(ctx context.Context, e *Event) (int, error) {
 		frame = append(frame, one...)
 	}
 	first := len(s.batch) == 0
-	s.batch, s.last = append(s.batch, frame...), Mark{e.index, e.Metadata.UID}
+	s.batch, s.last = append(s.batch, frame...), cursor.Mark{Index: e.index, UID: e.Metadata.UID}
 	if first {
 		s.conn, _ = s.dial(ctx) // if this fails, commit tries again and reports the error
 	}
@@ -147,8 +148,8 @@ func (s *Syslog) commit(ctx context.Context) error {
 				s.cfg.Logf("syslog receiver %s is accepting events again", s.cfg.Addr)
 			}
 			s.batch = s.batch[:0]
-			s.cursor.advance(s.last)
-			return s.cursor.save()
+			s.cursor.Advance(s.last)
+			return s.cursor.Save()
 		}
 		if ctx.Err() == nil {
 			s.cfg.Logf("warning: syslog receiver %s: %v; sending again from index %d in %v", s.cfg.Addr, err, s.cursor.Next, backoff)

@@ -22,6 +22,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/creto-systems/creto/internal/cursor"
 	"github.com/creto-systems/creto/test/lane"
 )
 
@@ -173,7 +174,7 @@ func TestSyslogResumesAfterACrash(t *testing.T) {
 
 	s, err = OpenSyslog(t.Context(), r.cfg)
 	must(t, err)
-	if last, ok := s.Last(); s.Next() != 2 || !ok || last != (Mark{1, usage(t, 1).Metadata.UID}) {
+	if last, ok := s.Last(); s.Next() != 2 || !ok || last != (cursor.Mark{Index: 1, UID: usage(t, 1).Metadata.UID}) {
 		t.Errorf("got cursor %d after %v, want 2 after event 1", s.Next(), last)
 	}
 	must(t, errors.Join(deliver(t, s, 4), s.Close()))

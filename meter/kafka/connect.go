@@ -8,6 +8,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
+	"slices"
 	"strings"
 	"sync/atomic"
 
@@ -17,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
+	"github.com/creto-systems/creto/internal/loopback"
 	"github.com/creto-systems/creto/internal/pemfile"
 	"github.com/creto-systems/creto/internal/redact"
 )
@@ -28,6 +31,17 @@ const (
 	ScramSHA512 = "SCRAM-SHA-512"
 	OAuthBearer = "OAUTHBEARER"
 )
+
+// NeedsTLS reports whether records would cross a network on their way to one of the brokers.
+func NeedsTLS(brokers []string) bool {
+	return slices.ContainsFunc(brokers, func(broker string) bool {
+		host, _, err := net.SplitHostPort(broker)
+		if err != nil { // the port is optional
+			host = broker
+		}
+		return !loopback.IsHost(host)
+	})
+}
 
 func (c *Config) usesTLS() bool {
 	return c.TLS || c.CAFile != "" || c.CertFile != "" || c.KeyFile != ""
@@ -61,10 +75,13 @@ func (c *Config) securityOptions(secrets *credentials) ([]kgo.Opt, error) {
 		}
 		opts = append(opts, kgo.DialTLSConfig(config))
 	}
-	if c.mechanism() != "" {
+	if name := c.mechanism(); name != "" {
 		m, err := c.sasl(secrets)
 		if err != nil {
 			return nil, err
+		}
+		if !c.usesTLS() && (name == Plain || name == OAuthBearer) {
+			return nil, fmt.Errorf("kafka mechanism %s would send the credentials unencrypted; use TLS or %s", name, ScramSHA512)
 		}
 		opts = append(opts, kgo.SASL(m))
 	}

@@ -22,6 +22,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/creto-systems/creto/internal/cursor"
 	"github.com/creto-systems/creto/test/lane"
 )
 
@@ -36,7 +37,7 @@ func startBroker(t *testing.T, opts ...kfake.Opt) *kfake.Cluster {
 }
 
 func openSink(t *testing.T, broker *kfake.Cluster, c Config) (*Sink, error) {
-	c.Brokers, c.Cursor = broker.ListenAddrs(), filepath.Join(t.TempDir(), "cursor")
+	c.Brokers, c.Log, c.Cursor = broker.ListenAddrs(), "log", filepath.Join(t.TempDir(), "cursor")
 	if c.Topic == "" {
 		c.Topic = "usage"
 	}
@@ -58,7 +59,7 @@ func deliver(t *testing.T, broker *kfake.Cluster, c Config) error {
 	if err := s.Ping(ctx); err != nil {
 		return err
 	}
-	return errors.Join(s.Put(ctx, 0, nil, []byte("record")), s.Flush(ctx))
+	return errors.Join(s.Put(ctx, cursor.Mark{}, nil, []byte("record")), s.Flush(ctx))
 }
 
 // selfSigned writes a certificate for both ends of a loopback connection, and returns the
@@ -90,6 +91,7 @@ func TestConnect(t *testing.T) {
 	lane.Integration(t)
 	cert, key, serverTLS := selfSigned(t)
 	open, mutual := startBroker(t), startBroker(t, kfake.TLS(serverTLS))
+	plainTLS := startBroker(t, kfake.TLS(serverTLS), kfake.EnableSASL(), kfake.Superuser(Plain, "plain", "pw"))
 	creating := startBroker(t, kfake.AllowAutoTopicCreation())
 	withSASL := startBroker(t, kfake.EnableSASL(), kfake.Superuser(Plain, "plain", "pw"),
 		kfake.Superuser(ScramSHA256, "scram256", "pw"), kfake.Superuser(ScramSHA512, "scram512", "pw"))
@@ -99,7 +101,7 @@ func TestConnect(t *testing.T) {
 		config  Config
 		wantErr string
 	}{
-		{"PLAIN", withSASL, Config{Mechanism: "plain", User: "plain", Secret: "pw"}, ""},
+		{"PLAIN", plainTLS, Config{Mechanism: "plain", User: "plain", Secret: "pw", CAFile: cert, CertFile: cert, KeyFile: key}, ""},
 		{"SCRAM-SHA-256", withSASL, Config{Mechanism: ScramSHA256, User: "scram256", Secret: "pw"}, ""},
 		{"default mechanism", withSASL, Config{User: "scram512", Secret: "pw"}, ""},
 		{"client certificate", mutual, Config{CAFile: cert, CertFile: cert, KeyFile: key}, ""},
@@ -113,6 +115,8 @@ func TestConnect(t *testing.T) {
 		{"unknown CA", mutual, Config{TLS: true}, "unknown authority"},
 		{"no client certificate", mutual, Config{CAFile: cert}, "(TLS, no SASL)"},
 
+		{"PLAIN without TLS", withSASL, Config{Mechanism: "plain", User: "plain", Secret: "pw"}, "unencrypted"},
+		{"token without TLS", open, Config{Mechanism: OAuthBearer, Token: func() (string, error) { return "t", nil }}, "unencrypted"},
 		{"unknown mechanism", open, Config{Mechanism: "GSSAPI"}, `unknown kafka mechanism "GSSAPI"`},
 		{"no password", open, Config{User: "plain"}, "needs a user name and a password"},
 		{"no token", open, Config{Mechanism: OAuthBearer}, "needs a token"},
@@ -126,6 +130,16 @@ func TestConnect(t *testing.T) {
 				t.Errorf("got %v, want error %q", err, tt.wantErr)
 			}
 		})
+	}
+}
+
+func TestOnlyLoopbackNeedsNoTLS(t *testing.T) {
+	for brokers, want := range map[string]bool{
+		"127.0.0.1:9092 [::1]:9092 localhost": false, "broker:9092": true, "10.0.0.1": true, "localhost:9092 broker:9092": true,
+	} {
+		if got := NeedsTLS(strings.Fields(brokers)); got != want {
+			t.Errorf("%s: got %t, want %t", brokers, got, want)
+		}
 	}
 }
 
@@ -144,7 +158,8 @@ func TestPingWithTLSOnPlainPort(t *testing.T) {
 // The fake broker has no OAUTHBEARER, so the test answers the two SASL requests itself.
 func TestOAuthBearer(t *testing.T) {
 	lane.Integration(t)
-	broker := startBroker(t)
+	cert, key, serverTLS := selfSigned(t)
+	broker := startBroker(t, kfake.TLS(serverTLS))
 	broker.Control(func(req kmsg.Request) (kmsg.Response, error, bool) {
 		broker.KeepControl()
 		switch req := req.(type) {
@@ -160,7 +175,7 @@ func TestOAuthBearer(t *testing.T) {
 		return nil, nil, false
 	})
 	for token, want := range map[string]error{"valid": nil, "expired": kerr.SaslAuthenticationFailed} {
-		c := Config{Mechanism: OAuthBearer, Token: func() (string, error) { return token, nil }}
+		c := Config{Mechanism: OAuthBearer, Token: func() (string, error) { return token, nil }, CAFile: cert, CertFile: cert, KeyFile: key}
 		if err := deliver(t, broker, c); !errors.Is(err, want) || err != nil && !strings.Contains(err.Error(), "Bearer [redacted]") {
 			t.Errorf("token %q: got %v, want %v without the token", token, err, want)
 		}
@@ -200,12 +215,12 @@ func TestStallIsReported(t *testing.T) {
 			}
 		}
 	}
-	if err := s.Put(ctx, 7, nil, []byte("record")); err != nil {
+	if err := s.Put(ctx, cursor.Mark{Index: 7}, nil, []byte("record")); err != nil {
 		t.Fatal(err)
 	}
 	await("records waiting: 1")
-	if next, err := readCursor(s.config.Cursor); next != 0 || err != nil {
-		t.Errorf("got cursor %d, %v before any acknowledgment", next, err)
+	if _, err := os.Stat(s.config.Cursor); !errors.Is(err, os.ErrNotExist) {
+		t.Errorf("got %v, want no cursor before any acknowledgment", err)
 	}
 	healthy.Store(true)
 	await("acknowledging records again")

@@ -5,7 +5,7 @@
 //
 // Invariants:
 //   - No leaf is left out: the cursor moves only over what the brokers have acknowledged, all replicas in sync.
-//   - After a crash some leaves may come again. Each record has its index in the header "creto-index", and no other leaf of the log has it.
+//   - After a crash some leaves may come again. Each record has its index in the header "creto-index".
 //   - Records with the same key are in the log's order.
 //
 // It reads no log and knows no formats: whoever calls it does.

@@ -5,9 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"strconv"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -15,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/creto-systems/creto/internal/durable"
+	"github.com/creto-systems/creto/internal/cursor"
 )
 
 // IndexHeader has the index of a record's leaf, in decimal.
@@ -28,11 +26,12 @@ const (
 	stallInterval = 5 * time.Second // without an acknowledgment, before a warning
 )
 
-// Config says where records go. Brokers, Topic and Cursor are required.
+// Config says where records go. Brokers, Topic, Cursor and Log are required.
 type Config struct {
 	Brokers []string // host:port
 	Topic   string
 	Cursor  string // file that holds the index to go on with
+	Log     string // name of the log, which the cursor must belong to
 	TLS     bool
 	User    string // SASL user name
 	Secret  string // SASL password
@@ -53,7 +52,7 @@ type Sink struct {
 	client  *kgo.Client
 	config  *Config
 	secrets *credentials
-	next    atomic.Uint64 // behind the last record that was put
+	put     atomic.Pointer[cursor.Mark] // the last record that was put
 	failed  atomic.Pointer[error]
 
 	interrupted                atomic.Bool   // a Put was canceled, so later records would leave a gap
@@ -61,16 +60,12 @@ type Sink struct {
 	connectErrors              connectErrors
 	pingTimeout, stallInterval time.Duration
 
-	mu    sync.Mutex
-	saved uint64 // guarded by mu: the cursor
+	mu     sync.Mutex
+	cursor *cursor.Cursor // guarded by mu
 }
 
 // Open checks the configuration and reads the cursor. The first Ping or Put connects.
 func Open(c Config) (*Sink, error) {
-	next, err := readCursor(c.Cursor)
-	if err != nil {
-		return nil, err
-	}
 	secrets := &credentials{password: c.Secret}
 	opts, err := c.securityOptions(secrets)
 	if err != nil {
@@ -79,39 +74,36 @@ func Open(c Config) (*Sink, error) {
 	if c.Logf == nil {
 		c.Logf = func(string, ...any) {}
 	}
-	if m := c.mechanism(); !c.usesTLS() && (m == Plain || m == OAuthBearer) {
-		c.Logf("warning: %s without TLS sends the credentials to kafka unencrypted", m)
+	stored, err := cursor.Open(c.Cursor, c.Log, cursor.Kafka)
+	if err != nil {
+		return nil, err
 	}
-	s := &Sink{config: &c, secrets: secrets, saved: next, pingTimeout: pingTimeout, stallInterval: stallInterval}
+	s := &Sink{config: &c, secrets: secrets, cursor: stored, pingTimeout: pingTimeout, stallInterval: stallInterval}
 	s.connectErrors.secrets = secrets
-	s.next.Store(next)
 	s.client, err = kgo.NewClient(append(opts,
 		kgo.SeedBrokers(c.Brokers...), kgo.DefaultProduceTopic(c.Topic), kgo.AllowAutoTopicCreation(), kgo.RequiredAcks(kgo.AllISRAcks()),
 		kgo.MaxBufferedRecords(maxWaiting), kgo.ProducerLinger(20*time.Millisecond), kgo.WithHooks(&s.connectErrors),
 	)...)
 	if err != nil {
+		stored.Close()
 		return nil, fmt.Errorf("connect to kafka: %w", err)
 	}
 	return s, nil
 }
 
-func readCursor(path string) (uint64, error) {
-	b, err := os.ReadFile(path)
-	if errors.Is(err, os.ErrNotExist) {
-		return 0, nil
-	}
-	if err != nil {
-		return 0, fmt.Errorf("read cursor: %w", err)
-	}
-	n, err := strconv.ParseUint(strings.TrimSpace(string(b)), 10, 53)
-	if err != nil {
-		return 0, fmt.Errorf("read cursor %s: %q is not an index", path, strings.TrimSpace(string(b)))
-	}
-	return n, nil
+// Next returns the index of the first leaf that the brokers have not acknowledged.
+func (s *Sink) Next() uint64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.cursor.Next
 }
 
-// Next returns the index of the leaf to go on with.
-func (s *Sink) Next() uint64 { return s.next.Load() }
+// Last returns the last leaf that the brokers have acknowledged, if any.
+func (s *Sink) Last() (cursor.Mark, bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.cursor.Delivered()
+}
 
 // Run moves the cursor every second and reports stalls, until ctx ends.
 func (s *Sink) Run(ctx context.Context) error {
@@ -136,7 +128,7 @@ func (s *Sink) Run(ctx context.Context) error {
 
 // Put hands over the record of one leaf. Records with the same key stay in order. It waits while too many are under way.
 // ctx limits only that wait. If it ends, the sink takes no more records, but can flush the earlier ones.
-func (s *Sink) Put(ctx context.Context, index uint64, key, value []byte) error {
+func (s *Sink) Put(ctx context.Context, leaf cursor.Mark, key, value []byte) error {
 	if ctx.Err() != nil || s.interrupted.Load() {
 		s.interrupted.Store(true)
 		return cmp.Or(ctx.Err(), context.Canceled)
@@ -144,7 +136,7 @@ func (s *Sink) Put(ctx context.Context, index uint64, key, value []byte) error {
 	// The client discards a buffered record whose context ends.
 	wait, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	detach := context.AfterFunc(ctx, cancel)
-	r := &kgo.Record{Key: key, Value: value, Headers: []kgo.RecordHeader{{Key: IndexHeader, Value: strconv.AppendUint(nil, index, 10)}}}
+	r := &kgo.Record{Key: key, Value: value, Headers: []kgo.RecordHeader{{Key: IndexHeader, Value: strconv.AppendUint(nil, leaf.Index, 10)}}}
 	s.client.Produce(wait, r, func(_ *kgo.Record, err error) {
 		if err == nil {
 			s.acknowledged.Add(1)
@@ -156,14 +148,14 @@ func (s *Sink) Put(ctx context.Context, index uint64, key, value []byte) error {
 		if errors.Is(err, kerr.UnknownTopicOrPartition) {
 			err = fmt.Errorf("topic %q does not exist and the brokers did not create it: %w", s.config.Topic, err)
 		}
-		err = fmt.Errorf("hand leaf %d to kafka: %w", index, s.secrets.hide(err))
+		err = fmt.Errorf("hand leaf %d to kafka: %w", leaf.Index, s.secrets.hide(err))
 		s.failed.CompareAndSwap(nil, &err)
 	})
 	if !detach() {
 		s.interrupted.Store(true)
 		return ctx.Err()
 	}
-	s.next.Store(index + 1)
+	s.put.Store(&leaf)
 	return s.failure()
 }
 
@@ -178,22 +170,22 @@ func (s *Sink) failure() error {
 func (s *Sink) Flush(ctx context.Context) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	next := s.next.Load() // before the flush: what is put meanwhile may not be acknowledged
+	last := s.put.Load() // before the flush: what is put meanwhile may not be acknowledged
 	if err := s.client.Flush(ctx); err != nil {
 		return fmt.Errorf("wait for kafka: %w", err)
 	}
 	if err := s.failure(); err != nil {
 		return err
 	}
-	if next == s.saved {
+	if last == nil || last.Index < s.cursor.Next {
 		return nil
 	}
-	if err := durable.Replace(s.config.Cursor, fmt.Appendln(nil, next), durable.Private); err != nil {
-		return fmt.Errorf("write cursor: %w", err)
-	}
-	s.saved = next
-	return nil
+	s.cursor.Advance(*last)
+	return s.cursor.Save()
 }
 
 // Close ends the connection. What was not flushed comes again.
-func (s *Sink) Close() { s.client.Close() }
+func (s *Sink) Close() {
+	s.client.Close()
+	s.cursor.Close()
+}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"testing"
 	"time"
@@ -12,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/creto-systems/creto/internal/cursor"
 	"github.com/creto-systems/creto/test/lane"
 )
 
@@ -23,7 +23,7 @@ func TestSinkLosesNothingOverARestart(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer broker.Close()
-	c := Config{Brokers: broker.ListenAddrs(), Topic: "usage", Cursor: filepath.Join(t.TempDir(), "cursor")}
+	c := Config{Brokers: broker.ListenAddrs(), Topic: "usage", Log: "log", Cursor: filepath.Join(t.TempDir(), "cursor")}
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 	defer cancel()
 	const leaves = 300
@@ -32,8 +32,9 @@ func TestSinkLosesNothingOverARestart(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		for i := s.Next(); i < leaves; i++ {
-			if err := s.Put(ctx, i, fmt.Append(nil, "account", i%7), fmt.Append(nil, i)); err != nil {
+		i := s.Next()
+		for ; i < leaves; i++ {
+			if err := s.Put(ctx, cursor.Mark{Index: i}, fmt.Append(nil, "account", i%7), fmt.Append(nil, i)); err != nil {
 				t.Fatal(err)
 			}
 			if i%50 == 49 {
@@ -45,7 +46,7 @@ func TestSinkLosesNothingOverARestart(t *testing.T) {
 				break // a crash: what was put since the last flush comes again
 			}
 		}
-		done := s.Next() >= leaves
+		done := i >= leaves
 		if done {
 			if err := s.Flush(ctx); err != nil {
 				t.Fatal(err)
@@ -90,40 +91,24 @@ func TestSinkFlushesAfterAnInterrupt(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer broker.Close()
-	c := Config{Brokers: broker.ListenAddrs(), Topic: "usage", Cursor: filepath.Join(t.TempDir(), "cursor")}
+	c := Config{Brokers: broker.ListenAddrs(), Topic: "usage", Log: "log", Cursor: filepath.Join(t.TempDir(), "cursor")}
 	s, err := Open(c)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer s.Close()
 	ctx, interrupt := context.WithCancel(t.Context())
-	err = errors.Join(s.Put(ctx, 0, nil, nil), s.Put(ctx, 1, nil, nil))
+	err = errors.Join(s.Put(ctx, cursor.Mark{}, nil, nil), s.Put(ctx, cursor.Mark{Index: 1}, nil, nil))
 	if interrupt(); err != nil {
 		t.Fatal(err)
 	}
-	if s.Put(ctx, 2, nil, nil) == nil || s.Put(t.Context(), 3, nil, nil) == nil {
+	if s.Put(ctx, cursor.Mark{Index: 2}, nil, nil) == nil || s.Put(t.Context(), cursor.Mark{Index: 3}, nil, nil) == nil {
 		t.Error("a record was accepted after the interrupt")
 	}
 	if err := s.Flush(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if got, err := readCursor(c.Cursor); got != 2 || s.acknowledged.Load() != 2 || err != nil {
-		t.Errorf("got cursor %d, %d records, %v, want 2 of each", got, s.acknowledged.Load(), err)
+	if got := s.Next(); got != 2 || s.acknowledged.Load() != 2 {
+		t.Errorf("got cursor %d, %d records, want 2 of each", got, s.acknowledged.Load())
 	}
 }
-
-func TestCursorIsRead(t *testing.T) {
-	lane.Integration(t)
-	path := filepath.Join(t.TempDir(), "cursor")
-	for text, want := range map[string]uint64{"12\n": 12, "-1": 0, "x": 0, "99999999999999999999": 0} {
-		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
-		if got, err := readCursor(path); got != want || (err == nil) != (want != 0) {
-			t.Errorf("%q: got %d, %v, want %d", text, got, err, want)
-		}
-	}
-}
-
-// Sink is comparable in the released API.
-var _ map[Sink]bool

@@ -26,7 +26,7 @@ var readsOwnFiles = strings.Fields(`
 	sandbox/daemon/driver/containerd/containerd.go sandbox/daemon/image/host.go
 	sandbox/daemon/image/store.go sandbox/daemon/image/workdir.go sandbox/daemon/memory.go
 	ledger/audit/audit.go ledger/audit/cpu_linux.go ledger/monitor/monitor.go ledger/witness/read.go
-	billing/cost/rollupstore.go meter/kafka/sink.go nhi/spiffe/ca.go sdk/go/receipts.go
+	billing/cost/rollupstore.go nhi/spiffe/ca.go sdk/go/receipts.go
 	sandbox/batch/backend/cgroup_linux.go sandbox/batch/hello/main.go sandbox/batch/spool.go sandbox/batch/oci/run_linux.go
 	cmd/verifypage/main.go`)
 

@@ -1,4 +1,5 @@
-package ocsf
+// Package cursor stores how far a forwarder has delivered a log.
+package cursor
 
 import (
 	"encoding/json"
@@ -7,13 +8,19 @@ import (
 	"io/fs"
 
 	"github.com/gofrs/flock"
-	"github.com/google/renameio/v2/maybe"
 
+	"github.com/creto-systems/creto/internal/durable"
 	"github.com/creto-systems/creto/internal/textfile"
-	"github.com/creto-systems/creto/nhi"
 )
 
-const maxCursorSize = 4096
+const maxSize = 4096
+
+// Types of destinations.
+const (
+	File   = "file"
+	Kafka  = "kafka"
+	Syslog = "syslog"
+)
 
 // Mark identifies a delivered event. If the log has another entry at its index, the cluster was
 // restored from an older backup, and resuming would skip the entries that replaced the lost ones.
@@ -22,9 +29,9 @@ type Mark struct {
 	UID   string `json:"uid"`
 }
 
-// cursor is the stored position of one forwarder. It names its log and the type of its
+// Cursor is the stored position of one forwarder. It names its log and the type of its
 // destination, because a position from another stream would skip events.
-type cursor struct {
+type Cursor struct {
 	Log         string `json:"log"`
 	Destination string `json:"destination"`
 	Next        uint64 `json:"next"`             // index of the first entry that may be undelivered
@@ -36,9 +43,9 @@ type cursor struct {
 	lock   *flock.Flock
 }
 
-// openCursor locks and reads a cursor file, which need not exist.
-func openCursor(path string, tenant nhi.ID, destination string) (_ *cursor, err error) {
-	c := &cursor{Log: logName(tenant), Destination: destination, path: path, lock: flock.New(path + ".lock")}
+// Open locks and reads a cursor file, which need not exist.
+func Open(path, log, destination string) (_ *Cursor, err error) {
+	c := &Cursor{Log: log, Destination: destination, path: path, lock: flock.New(path + ".lock")}
 	if locked, err := c.lock.TryLock(); err != nil {
 		return nil, fmt.Errorf("lock cursor: %w", err)
 	} else if !locked {
@@ -46,18 +53,22 @@ func openCursor(path string, tenant nhi.ID, destination string) (_ *cursor, err 
 	}
 	defer func() {
 		if err != nil {
-			c.close()
+			c.Close()
 		}
 	}()
-	text, err := textfile.Read(path, maxCursorSize)
+	text, err := textfile.Read(path, maxSize)
 	if errors.Is(err, fs.ErrNotExist) {
 		return c, nil
 	} else if err != nil {
 		return nil, fmt.Errorf("read cursor: %w", err)
 	}
-	var stored cursor
+	var stored Cursor
+	if destination == Kafka && json.Unmarshal(text, &stored.Next) == nil { // as release 0.8 stored it
+		c.Next = stored.Next
+		return c, nil
+	}
 	if json.Unmarshal(text, &stored) != nil || stored.Log == "" || stored.Offset < 0 {
-		return nil, fmt.Errorf("%s is not the cursor of a file or syslog forwarder; use another cursor file", path)
+		return nil, fmt.Errorf("%s is not the cursor of this forwarder; use another cursor file", path)
 	}
 	if stored.Log != c.Log || stored.Destination != c.Destination {
 		return nil, fmt.Errorf("cursor %s belongs to log %q and destination %q; use another cursor file", path, stored.Log, stored.Destination)
@@ -66,15 +77,20 @@ func openCursor(path string, tenant nhi.ID, destination string) (_ *cursor, err 
 	return c, nil
 }
 
-func (c *cursor) advance(last Mark) { c.Next, c.Last = last.Index+1, last }
+// Stored reports whether the file exists.
+func (c *Cursor) Stored() bool { return c.stored }
 
-// mark returns the last delivered event, unless an operator has moved Next back to it or before.
-func (c *cursor) mark() (Mark, bool) { return c.Last, c.Last.UID != "" && c.Last.Index < c.Next }
+// Advance moves the cursor past an event.
+func (c *Cursor) Advance(last Mark) { c.Next, c.Last = last.Index+1, last }
 
-func (c *cursor) save() error {
+// Delivered returns the last delivered event, unless an operator has moved Next back to it or before.
+func (c *Cursor) Delivered() (Mark, bool) { return c.Last, c.Last.UID != "" && c.Last.Index < c.Next }
+
+// Save writes the file.
+func (c *Cursor) Save() error {
 	text, err := json.Marshal(c)
 	if err == nil {
-		err = maybe.WriteFile(c.path, append(text, '\n'), 0o600)
+		err = durable.Replace(c.path, append(text, '\n'), durable.Private)
 	}
 	if err != nil {
 		return fmt.Errorf("write cursor: %w", err)
@@ -83,4 +99,5 @@ func (c *cursor) save() error {
 	return nil
 }
 
-func (c *cursor) close() { _ = c.lock.Unlock() } // the lock also ends with the process
+// Close releases the lock.
+func (c *Cursor) Close() { _ = c.lock.Unlock() } // the lock also ends with the process
