@@ -76,10 +76,6 @@ func findSubject(ctx context.Context, env *cmdenv.Env, text string) (nhi.ID, err
 			id, candidates = e.ID, append(candidates, fmt.Sprintf("candidate: %s:%s", kind, e))
 		}
 	}
-	if len(candidates) > 0 && len(accounts) > 0 { // customer:NAME has always meant the billing customer
-		env.Infof("warning: a workload has another customer named %q, who is not erased; for that one, write account:%s%s", text, subaccount.Prefix, text)
-		accounts = nil
-	}
 	for _, e := range accounts {
 		id, candidates = e.ID, append(candidates, fmt.Sprintf("candidate: %s:%s", names.Account, e))
 	}
