@@ -1,9 +1,12 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"fmt"
+	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -12,6 +15,7 @@ import (
 	"github.com/creto-systems/creto/cli/signing"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/keyring"
+	"github.com/creto-systems/creto/ops/doctor"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
@@ -39,9 +43,8 @@ func NewKekCmd(env *cmdenv.Env) *cobra.Command {
 To rotate it:
 
   1. Add the new key to every voter, keeping the old one, and restart them one at a time.
-  2. Check each node with creto kek status.
-  3. Run creto kek rotate.
-  4. Remove the old key once creto kek status shows that all record keys use the new one.
+  2. Run creto kek rotate.
+  3. Remove the old key once creto kek status shows that all record keys use the new one.
 
 If some record keys could not be decrypted, keep the old key.`,
 		newKekCreateCmd(env), newKekStatusCmd(env), newKekRotateCmd(env))
@@ -120,8 +123,8 @@ func newKekRotateCmd(env *cmdenv.Env) *cobra.Command {
 	return &cobra.Command{
 		Use: "rotate KEK", Short: "Rotate to another key-encryption key",
 		Long: `Make the key with this ID current. New records use it immediately, and existing record keys are
-rewrapped in the background. Install the key on every voter first: a voter without it cannot read
-or write addenda. Requires an admin key (--as or CRETO_ADMIN).`,
+rewrapped in the background. The command refuses a key that a node lacks, and names the nodes that
+it cannot ask. Requires an admin key (--as or CRETO_ADMIN).`,
 		Example: "  creto kek rotate 5d41402abc4b2a76 --as admin/admin.key",
 		Args:    cmdenv.ExactArgs("KEK"),
 		RunE: func(c *cobra.Command, args []string) error {
@@ -129,9 +132,52 @@ or write addenda. Requires an admin key (--as or CRETO_ADMIN).`,
 			if err != nil {
 				return exit.UsageError(err, "creto kek status shows the ids of a node's keys")
 			}
+			lacking, unchecked := nodesWithoutKEK(c.Context(), env, id)
+			if len(lacking) > 0 {
+				return &exit.Failure{
+					Code: exit.Refused, Err: fmt.Errorf("key-encryption key %s is missing on %s", id, strings.Join(lacking, ", ")),
+					Hints: []string{"add it to `keks` and restart those nodes; `creto kek status --addr NODE` lists a node's keys"},
+				}
+			}
 			return signing.DoBody(c.Context(), env, signing.ByAdmin, ledger.KindKEKRotate, func(*signing.Actor) (interface{ Encode() ([]byte, error) }, error) {
+				if len(unchecked) > 0 {
+					env.Infof("not checked whether the key is on %s", strings.Join(unchecked, ", "))
+				}
 				return &ledger.KEKBody{KEK: id}, nil
 			})
 		},
 	}
+}
+
+// nodesWithoutKEK asks every member for its keys. Addenda under a key that only some nodes hold are
+// lost with those nodes.
+func nodesWithoutKEK(ctx context.Context, env *cmdenv.Env, id keyring.ID) (lacking, unchecked []string) {
+	nodes, err := surveyCluster(ctx, env)
+	if err != nil {
+		return nil, []string{"any node"}
+	}
+	for _, n := range nodes {
+		held, err := heldKEKs(ctx, env, n)
+		if err != nil {
+			unchecked = append(unchecked, cmp.Or(n.Addr, n.ID))
+		} else if !slices.Contains(held, id.String()) {
+			lacking = append(lacking, n.Addr)
+		}
+	}
+	return lacking, unchecked
+}
+
+func heldKEKs(ctx context.Context, env *cmdenv.Env, n doctor.Node) ([]string, error) {
+	if n.Err != nil {
+		return nil, n.Err
+	}
+	ctx, cancel := context.WithTimeout(ctx, env.Settings.Timeout)
+	defer cancel()
+	cl, err := env.DialNodes(ctx, []string{n.Addr}, 1)
+	if err != nil {
+		return nil, err
+	}
+	defer cl.Close()
+	r, err := cretov1.NewRetentionServiceClient(cl).GetKeyEncryption(ctx, &cretov1.GetKeyEncryptionRequest{})
+	return r.GetHeld(), err
 }
