@@ -179,9 +179,7 @@ func archiveStatus(s *Server) *cretov1.ArchiveStatus {
 	}
 	st := s.archiver.Status()
 	out := &cretov1.ArchiveStatus{Url: s.archiver.Bucket.String(), KeepLocalNs: int64(s.cfg.KeepLocal), HasOnlyCopy: needed}
-	if keep, err := s.archiver.SignaturesKept(); err == nil { // the node may have no ledger yet
-		out.KeepSignaturesNs = int64(keep)
-	}
+	out.KeepSignaturesNs = int64(s.archiver.SignaturesKept())
 	if st.Waiting != 0 {
 		out.LagNs = max(0, s.now()-st.Waiting)
 	}

@@ -62,7 +62,7 @@ func TestSignaturesLeaveFirst(t *testing.T) {
 	must(w.Log.Scrub(t.Context(), 1<<40))
 }
 
-func TestUpgradedClusterOptsIn(t *testing.T) {
+func TestUpgradedClusterHasTheSameDefault(t *testing.T) {
 	w := newWorldAt(t, level.EarlyEviction-1)
 	w.audited = math.MaxUint64
 	w.work(1)
@@ -72,12 +72,9 @@ func TestUpgradedClusterOptsIn(t *testing.T) {
 	}
 	order := w.Sign(w.SystemEvent(w.Admin, ledger.KindFinalize, &ledger.FinalizeBody{Level: level.EarlyEviction}))
 	w.Apply(&ledger.Command{Type: ledger.CommandActivate, Active: level.EarlyEviction, Order: order})
-	for _, keep := range []time.Duration{0, 2 * day} {
-		w.archiver.KeepSignatures = keep
-		w.mustSettle()
-		if st := w.status(); (st.SignaturesTo > 0) != (keep > 0) {
-			t.Errorf("keep_signatures %v: got %+v", keep, st)
-		}
+	w.mustSettle()
+	if st := w.status(); st.SignaturesTo == 0 {
+		t.Errorf("got %+v, want the signatures gone after two days, as in a new cluster", st)
 	}
 }
 

@@ -8,34 +8,16 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/ledger"
-	"github.com/creto-systems/creto/ledger/level"
 )
 
-// DefaultKeepSignatures applies to a cluster that was founded with level.EarlyEviction.
-const DefaultKeepSignatures = 2 * day
+const defaultKeepSignatures = 2 * day
 
-// SignaturesKept returns how long the nodes keep signatures. Zero means that signatures leave with
-// their events, and that finished tool calls stay.
-func (a *Archiver) SignaturesKept() (keep time.Duration, err error) {
+// SignaturesKept returns how long the nodes keep signatures, or zero if they keep everything.
+func (a *Archiver) SignaturesKept() time.Duration {
 	if a.KeepLocal == 0 {
-		return 0, nil
+		return 0
 	}
-	err = a.read(func(snap *ledger.Snapshot) error {
-		if keep = a.KeepSignatures; keep != 0 {
-			return nil
-		}
-		system, err := snap.View(ledger.Tenant{Slot: ledger.SystemSlot})
-		if err != nil {
-			return err
-		}
-		return ledger.Guard(func() error {
-			if ledger.RaisedAt(system, level.EarlyEviction) == 0 {
-				keep = DefaultKeepSignatures
-			}
-			return nil
-		})
-	})
-	return keep, err
+	return cmp.Or(a.KeepSignatures, defaultKeepSignatures)
 }
 
 // evict takes each kind of eviction one segment further.
@@ -43,13 +25,10 @@ func (a *Archiver) evict(ctx context.Context, t ledger.Tenant) (worked bool, err
 	if a.KeepLocal == 0 {
 		return false, nil
 	}
-	keep, err := a.SignaturesKept()
-	if err != nil {
-		return false, err
-	}
-	steps := []ledger.ArchiveStep{{Op: ledger.ArchiveEvict, Days: wholeDays(a.KeepLocal)}}
-	if keep != 0 {
-		steps = append(steps, ledger.ArchiveStep{Op: ledger.ArchiveEvictSignatures, Days: wholeDays(keep)}, ledger.ArchiveStep{Op: ledger.ArchiveEvictFinished})
+	steps := []ledger.ArchiveStep{
+		{Op: ledger.ArchiveEvict, Days: wholeDays(a.KeepLocal)},
+		{Op: ledger.ArchiveEvictSignatures, Days: wholeDays(a.SignaturesKept())},
+		{Op: ledger.ArchiveEvictFinished},
 	}
 	var failed error
 	for _, step := range steps {

@@ -71,7 +71,7 @@ func nodeSettings(f *spec.File, r *recovery.Data, i int, list []byte) (_ Setting
 	if len(r.Retired) > 0 {
 		errs = append(errs, s.addRotatedKeys(f, r, &cfg))
 	}
-	gateway, err := f.GatewayConfig(r.NewDefaults, list != nil, include)
+	gateway, err := f.GatewayConfig(list != nil, include)
 	s[datadir.GatewayConfigFile] = gateway
 	if len(f.MCPServers) > 0 {
 		servers, err := f.MCPConfig(include)
@@ -148,9 +148,7 @@ func nodeConfig(f *spec.File, r *recovery.Data, i int, include spec.Include) dat
 	c.Listen.Read, c.Listen.Metrics, c.Listen.API = cmp.Or(c.Listen.Read, n.Read), cmp.Or(c.Listen.Metrics, n.Metrics), cmp.Or(c.Listen.API, f.APIAddress(i))
 	c.Peers = slices.DeleteFunc(slices.Clone(r.Founders), func(p datadir.PeerConfig) bool { return p.Peer == n.Peer })
 	c.CADir, c.Certificates.ShareCA, c.PlainAPI = datadir.CADir, true, c.PlainAPI || f.PlainHTTP()
-	if r.NewDefaults {
-		c.APIMinTLS = cmp.Or(c.APIMinTLS, datadir.TLS12)
-	}
+	c.APIMinTLS = cmp.Or(c.APIMinTLS, datadir.TLS12)
 	c.Console.URL, c.Console.SinglePort = f.URL, true
 	c.Inference = datadir.InferenceConfig{Tenant: r.Tenant, Config: datadir.GatewayConfigFile, KeyFile: datadir.GatewayKeyFile}
 	if len(f.MCPServers) > 0 || c.MCP.Enabled() {
@@ -162,7 +160,7 @@ func nodeConfig(f *spec.File, r *recovery.Data, i int, include spec.Include) dat
 		c.ContinuousBackups = cmp.Or(f.ContinuousBackups, new(true))
 	}
 	// Each local backup is one more copy of the store on the data disk.
-	if f.Backups == "" || c.Backup != (datadir.BackupConfig{}) || !r.CreatedAfterRelease6() {
+	if f.Backups == "" || c.Backup != (datadir.BackupConfig{}) || !r.OnlyRemoteBackups {
 		c.Backup.Dir, c.Backup.KeyringDir = cmp.Or(c.Backup.Dir, datadir.BackupDir), cmp.Or(c.Backup.KeyringDir, datadir.KeyringDir)
 	}
 	if f.TLS != nil {
@@ -177,7 +175,7 @@ func nodeConfig(f *spec.File, r *recovery.Data, i int, include spec.Include) dat
 		oidc.SCIMTokenFile = cmp.Or(include("keys/scim-token", f.SignIn.SCIMTokenFile), oidc.SCIMTokenFile)
 		if grace := f.SignIn.OutageGrace; grace != nil {
 			oidc.OutageGrace = *grace
-		} else if r.OutageGrace {
+		} else {
 			oidc.OutageGrace = cmp.Or(oidc.OutageGrace, openid.MaxOutageGrace)
 		}
 		c.Console.OIDC = append([]datadir.OIDCConfig{oidc}, c.Console.OIDC[min(1, len(c.Console.OIDC)):]...)

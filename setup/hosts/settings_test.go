@@ -170,23 +170,25 @@ providers:
 	}
 }
 
-func TestOnlyTLSDependsOnTheAgeOfTheCluster(t *testing.T) {
-	f := orPanic(load(t, `providers: [{name: a, url: "https://api.groq.com/openai/v1"}]`))
+func TestDefaultsOfAnOldCluster(t *testing.T) {
+	f := orPanic(load(t, `providers: [{name: a, url: "https://api.groq.com/openai/v1"}]
+sign_in: {issuer: "https://login.example.org", client_id: creto}`))
 	keys := orPanic(recovery.NewData(rand.Reader))
 	young := orPanic(settingsOf(f, keys, 0))
-	keys.NewDefaults = false
-	old := orPanic(settingsOf(f, keys, 0))
-	for _, s := range []Settings{young, old} {
-		path := filepath.Join(t.TempDir(), datadir.GatewayConfigFile)
-		if err := os.WriteFile(path, s[datadir.GatewayConfigFile], 0o600); err != nil {
-			t.Fatal(err)
-		}
-		if d := orPanic(gateway.LoadNodeConfig(path, gateway.Node{})).Deployments[0]; !d.HostedSearch || !d.OwnModelsOnly || d.Provider != "groq" {
-			t.Errorf("got %+v, want the defaults of a new cluster", d)
+	old := orPanic(settingsOf(f, &recovery.Data{Tenant: keys.Tenant}, 0)) // release 0.5 set no flags
+	for _, name := range []string{datadir.ConfigFile, datadir.GatewayConfigFile} {
+		if got, want := string(old[name]), string(young[name]); got != want {
+			t.Errorf("%s: got\n%s\nwant that of a new cluster:\n%s", name, got, want)
 		}
 	}
-	if !strings.Contains(string(young[datadir.ConfigFile]), "api_min_tls") || strings.Contains(string(old[datadir.ConfigFile]), "api_min_tls") {
-		t.Error("want TLS 1.2 only in the new cluster")
+	cfg := orPanic(datadir.ParseConfig(old[datadir.ConfigFile]))
+	if cfg.APIMinTLS != datadir.TLS12 || cfg.Console.OIDC[0].OutageGrace.Hours() != 8 {
+		t.Errorf("got %s, want TLS 1.2 and an outage_grace of 8h", old[datadir.ConfigFile])
+	}
+	path := filepath.Join(t.TempDir(), datadir.GatewayConfigFile)
+	orPanic(0, os.WriteFile(path, old[datadir.GatewayConfigFile], 0o600))
+	if d := orPanic(gateway.LoadNodeConfig(path, gateway.Node{})).Deployments[0]; !d.HostedSearch || !d.OwnModelsOnly || d.Provider != "groq" {
+		t.Errorf("got %+v, want the defaults of a new cluster", d)
 	}
 }
 
@@ -207,7 +209,7 @@ func TestLocalBackupsByDefault(t *testing.T) {
 	} {
 		f := orPanic(load(t, c.lines+`providers: [{name: p, url: "https://models.example.org/v1"}]`))
 		keys, dir := orPanic(recovery.NewData(rand.Reader)), t.TempDir()
-		keys.OutageGrace = !c.released
+		keys.OnlyRemoteBackups = !c.released
 		orPanic(0, orPanic(settingsOf(f, keys, 0)).Write(dir))
 		cfg := orPanic(datadir.LoadConfig(filepath.Join(dir, datadir.ConfigFile)))
 		cfg.EnsureDefaults()

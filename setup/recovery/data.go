@@ -38,11 +38,9 @@ type Data struct {
 	Restored bool `json:"restored,omitempty"`
 	// RestoredAfterRelease8 is set by a restore whose nodes have run no release that serves every feature level.
 	RestoredAfterRelease8 bool `json:"restored_after_release_8,omitempty"`
-	// NewDefaults is set if the cluster was created after release 0.5. An older one refuses TLS 1.2
-	// unless its file asks for it.
-	NewDefaults bool `json:"new_defaults,omitempty"`
-	// OutageGrace is set if the cluster was created after release 0.6, so that sign_in.outage_grace is on by default.
-	OutageGrace bool `json:"outage_grace,omitempty"`
+	// OnlyRemoteBackups is set if the cluster was created after release 0.6, so that `backups` replaces the
+	// local backups. Its JSON name is that of an earlier meaning.
+	OnlyRemoteBackups bool `json:"outage_grace,omitempty"`
 	// ContinuousBackups is set if the cluster was created after release 0.7, so that continuous_backups is on by default.
 	ContinuousBackups bool `json:"continuous_backups,omitempty"`
 	// OldTrusts are the trust files of the clusters that restores have replaced, oldest first. They verify
@@ -53,9 +51,6 @@ type Data struct {
 	// Rotation is set until the cluster has the keys above, and refuses the retired ones.
 	Rotation *Rotation `json:"rotation,omitempty"`
 }
-
-// CreatedAfterRelease6 reports whether the cluster gets the defaults that are newer than release 0.6.
-func (r *Data) CreatedAfterRelease6() bool { return r.OutageGrace }
 
 // maxOldTrusts keeps the file well below its size limit.
 const maxOldTrusts = 12
@@ -105,7 +100,7 @@ func NewData(random io.Reader) (*Data, error) {
 	authority, err2 := newKey(random, "authority", tenant)
 	gateway, err3 := newKey(random, "service", tenant)
 	return &Data{
-		Version: firstVersion, Tenant: tenant, Authority: authority, Gateway: gateway, NewDefaults: true, OutageGrace: true, ContinuousBackups: true,
+		Version: firstVersion, Tenant: tenant, Authority: authority, Gateway: gateway, OnlyRemoteBackups: true, ContinuousBackups: true,
 	}, errors.Join(err1, err2, err3)
 }
 

@@ -97,7 +97,7 @@ type SignIn struct {
 	ClientID         string `yaml:"client_id"`
 	ClientSecretFile string `yaml:"client_secret_file"`
 	SCIMTokenFile    string `yaml:"scim_token_file"`
-	// OutageGrace is nil for the default, which depends on the release that created the cluster.
+	// OutageGrace is nil for the default.
 	OutageGrace *time.Duration `yaml:"outage_grace"`
 }
 

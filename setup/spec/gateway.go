@@ -21,7 +21,7 @@ type Include func(name, source string) string
 //
 // The defaults that it states change nothing here. They keep the file as release 0.8 wrote it, so
 // that an upgrade needs no second restart, and a node that is rolled back routes as before.
-func (f *File) GatewayConfig(stateDefaults, haveLimits bool, include Include) ([]byte, error) {
+func (f *File) GatewayConfig(haveLimits bool, include Include) ([]byte, error) {
 	var written struct{ Providers []map[string]any }
 	if err := yaml.Unmarshal(f.text, &written); err != nil {
 		return nil, err
@@ -29,7 +29,7 @@ func (f *File) GatewayConfig(stateDefaults, haveLimits bool, include Include) ([
 	deployments := slices.DeleteFunc(written.Providers, func(d map[string]any) bool { return d == nil })
 	for i, p := range f.Providers {
 		d, prefix := deployments[i], nodeupdate.ProviderPrefix+url.QueryEscape(p.Name)
-		p.addDefaults(d, stateDefaults)
+		p.addDefaults(d)
 		if p.KeyFile != "" {
 			d["key_file"] = include(prefix+".key", p.KeyFile)
 		}

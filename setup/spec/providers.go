@@ -66,7 +66,7 @@ func (p *preflight) noteProviderMistakes(book *price.Book) {
 }
 
 // addDefaults completes the keys of a provider's entry for gateway.yaml.
-func (p *Provider) addDefaults(keys map[string]any, stateDefaults bool) {
+func (p *Provider) addDefaults(keys map[string]any) {
 	setDefault := func(key string, value any) {
 		if keys[key] == nil && value != "" {
 			keys[key] = value
@@ -75,9 +75,6 @@ func (p *Provider) addDefaults(keys map[string]any, stateDefaults bool) {
 	delete(keys, "price")
 	if p.Price != nil {
 		keys["provider"] = p.priceProvider()
-	}
-	if !stateDefaults {
-		return
 	}
 	setDefault("hosted_search", true)
 	setDefault("own_models_only", true)
