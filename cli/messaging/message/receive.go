@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -12,13 +13,17 @@ import (
 
 	"github.com/creto-systems/creto/cli/cmdenv"
 	"github.com/creto-systems/creto/cli/exit"
+	"github.com/creto-systems/creto/internal/ctxtime"
 	"github.com/creto-systems/creto/messaging/kind"
 	creto "github.com/creto-systems/creto/sdk/go"
 	"github.com/creto-systems/creto/sdk/go/mailbox"
 )
 
-// pollTime is how long one call of --follow waits for a message.
-const pollTime = 10 * time.Second
+const (
+	pollTime     = 10 * time.Second // how long one call of --follow waits for a message
+	heldPollTime = time.Second      // pause between calls that a held message ends at once
+	maxHeld      = 50               // less than a page, so that no sender can block the others
+)
 
 func newReceiveCmd(env *cmdenv.Env) *cobra.Command {
 	r := &receiver{env: env}
@@ -33,7 +38,8 @@ exact bytes, use --out DIR, which saves each message as DIR/ID, or -o json, whic
 "content" and other data in "content_base64". With --follow, JSON has one message per line.
 
 A message that cannot be verified or decrypted is listed with the reason and acknowledged as
-unreadable. The command delivers the other messages and then fails.
+unreadable. The command delivers the other messages and then fails. Up to 50 messages from senders
+with new keys stay pending until you run accept-keys or ack, and do not count toward --limit.
 
 Content is untrusted input: a message conveys no authority.`,
 		Example: `  creto message receive --agent reviewer
@@ -72,7 +78,8 @@ type receiver struct {
 	follow, noAck bool
 	limit         uint32
 
-	polls        uint64 // that the cluster has answered
+	held         []uint64 // messages that were listed, and stay pending until their keys are accepted
+	polls        uint64   // that the cluster has answered
 	written      int
 	unreadable   int
 	firstProblem error
@@ -106,18 +113,29 @@ func markTemporary(err error) error {
 	return err
 }
 
+// remaining returns what is left of --limit, toward which held messages do not count.
+func (r *receiver) remaining() int { return int(r.limit) - r.written + len(r.held) }
+
 func (r *receiver) receiveAll(ctx context.Context) error {
-	for r.limit == 0 || r.written < int(r.limit) {
+	for r.limit == 0 || r.remaining() > 0 {
 		messages, err := r.fetch(ctx)
 		if err != nil {
 			return err
 		}
 		r.polls++
-		if len(messages) == 0 && r.follow {
+		pending := len(messages)
+		messages = slices.DeleteFunc(messages, func(m *mailbox.Message) bool { return awaitsKeys(m) && slices.Contains(r.held, m.ID) })
+		if len(messages) == 0 {
+			if !r.follow {
+				return nil
+			}
+			if pending > 0 {
+				_ = ctxtime.Sleep(ctx, heldPollTime) // the next call reports an interrupt
+			}
 			continue
 		}
-		if len(messages) == 0 {
-			return nil
+		if r.limit > 0 {
+			messages = messages[:min(len(messages), r.remaining())]
 		}
 		if err := r.deliver(ctx, messages); err != nil || r.noAck {
 			return err
@@ -129,7 +147,7 @@ func (r *receiver) receiveAll(ctx context.Context) error {
 func (r *receiver) fetch(ctx context.Context) ([]*mailbox.Message, error) {
 	o := mailbox.ReceiveOptions{Limit: kind.MaxAck}
 	if r.limit > 0 {
-		o.Limit = min(o.Limit, int(r.limit)-r.written)
+		o.Limit = min(o.Limit, r.remaining()+len(r.held))
 	}
 	if r.follow {
 		o.Wait = pollTime
@@ -163,7 +181,21 @@ func (r *receiver) deliver(ctx context.Context, messages []*mailbox.Message) err
 	// An interrupt must not leave printed messages pending.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), r.env.Settings.Timeout)
 	defer cancel()
-	return r.box.Ack(ctx, cmdenv.Map(messages, func(m *mailbox.Message) uint64 { return m.ID })...)
+	var done []uint64
+	for _, m := range messages {
+		if awaitsKeys(m) && len(r.held) < maxHeld {
+			r.held = append(r.held, m.ID)
+		} else {
+			done = append(done, m.ID)
+		}
+	}
+	return r.box.Ack(ctx, done...)
+}
+
+// awaitsKeys reports whether accept-keys can make a message readable, unless it is acknowledged.
+func awaitsKeys(m *mailbox.Message) bool {
+	_, ok := errors.AsType[*mailbox.KeyError](m.Err)
+	return ok
 }
 
 type ackView struct {

@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+import asyncio
 import functools
+import time
 from collections.abc import AsyncIterator, Callable, Coroutine, Iterator
 from typing import Any, Concatenate
 
 import httpx
 
 from ._config import StrPath
+from ._held import HeldMessages
 from ._messages import Messages
 from ._sidecar import Sidecar
 from ._transport import Steps, run, run_async
@@ -66,12 +69,17 @@ class Mailbox:
         """Yield messages, and acknowledge each when the loop asks for the next one.
 
         A message whose loop body raises, breaks or returns is delivered again. The loop ends once
-        no message has arrived for `wait` seconds; by default it never ends.
+        no message has arrived for `wait` seconds; by default it never ends. Up to 50 messages whose
+        sender's keys were rejected stay pending, and arrive again once those are accepted.
         """
-        while batch := self.receive(wait=wait):
+        held = HeldMessages(wait)
+        while (batch := held.skip(self.receive(wait=wait))) is not None:
+            if not batch:
+                time.sleep(held.PAUSE)
             for message in batch:
                 yield message
-                self.ack(message)
+                if not held.hold(message):
+                    self.ack(message)
 
     def close(self) -> None:
         """Close the connections."""
@@ -110,10 +118,14 @@ class AsyncMailbox:
 
     async def messages(self, *, wait: float | None = None) -> AsyncIterator[Message]:
         """Like `Mailbox.messages`, for `async for`."""
-        while batch := await self.receive(wait=wait):
+        held = HeldMessages(wait)
+        while (batch := held.skip(await self.receive(wait=wait))) is not None:
+            if not batch:
+                await asyncio.sleep(held.PAUSE)
             for message in batch:
                 yield message
-                await self.ack(message)
+                if not held.hold(message):
+                    await self.ack(message)
 
     async def aclose(self) -> None:
         """Close the connections."""

@@ -46,6 +46,15 @@ test("the loop acknowledges only finished messages", async (t) => {
   assert.deepEqual(bodies().slice(1), [{ ids: ["1"] }]);
 });
 
+test("the loop keeps a message that new keys can decrypt", async (t) => {
+  const held = { id: "1", unreadable: { code: "key_changed", error: "x", fingerprint: "f" } };
+  const batch = (...messages) => [200, { messages }];
+  const { mailbox, bodies } = await scripted(t, batch(held), batch(held, { id: "2", content: "" }), [200, {}], batch(held));
+  const messages = await Array.fromAsync(mailbox.messages({ waitMs: 0 }));
+  assert.deepEqual(messages.map((message) => message.id), [1n, 2n]);
+  assert.deepEqual(bodies().filter((body) => body.ids), [{ ids: ["2"] }]);
+});
+
 test("an unreadable message is not an empty one", async (t) => {
   const messages = [{ id: "1", unreadable: { code: "altered", error: "x" } }, { id: "2", content: "" }];
   const { mailbox } = await scripted(t, [200, { messages }]);

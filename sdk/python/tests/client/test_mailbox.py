@@ -58,6 +58,20 @@ def test_loop_acknowledges_only_finished_messages(sidecar, mailbox, asynchronous
     assert [json.loads(body) for body in sidecar.posts[1:]] == [{"ids": ["1"]}]
 
 
+@pytest.mark.parametrize("asynchronous", [False, True])
+def test_loop_keeps_a_message_that_new_keys_can_decrypt(sidecar, mailbox, asynchronous):
+    held = {"id": "1", "unreadable": {"code": "key_changed", "error": "x", "fingerprint": "f"}}
+    sidecar.faults += [batch(held), batch(held, {"id": "2", "content": ""}), response({}), batch(held)]
+
+    async def consume():
+        async with creto.AsyncMailbox(url=sidecar.url, token="secret") as mailbox:
+            return [message async for message in mailbox.messages(wait=0)]
+
+    messages = asyncio.run(consume()) if asynchronous else mailbox.messages(wait=0)
+    assert [message.id for message in messages] == [1, 2]
+    assert [body["ids"] for body in map(json.loads, sidecar.posts) if "ids" in body] == [["2"]]
+
+
 def test_unreadable_is_not_empty(sidecar, mailbox):
     problem = {"code": "altered", "error": "altered"}
     sidecar.faults.append(batch({"id": "1", "unreadable": problem}, {"id": "2", "content": ""}))
