@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/creto-systems/creto/ledger"
@@ -18,7 +19,7 @@ func (s *Server) newMessageService() *messageapi.Service {
 		Messaging: s.domains.Messaging, Reads: snapshots{s}, Log: s.ledger, Prover: &ledgerService{s: s}, OpenAddendum: s.openAddendum,
 		MayProve: mayProveMessage, Stopping: s.stopping, Draining: s.drains.Begun(),
 		CheckReceiver: func(ctx context.Context, v ledger.View, agent nhi.ID, at int64) error {
-			if s.cfg.KillSwitchStopsReceiving && oversight.AgentStopped(v, agent, at) {
+			if *cmp.Or(s.cfg.KillSwitchStopsReceiving, new(true)) && oversight.AgentStopped(v, agent, at) {
 				why := refusal.Stopped()
 				return &Error{Kind: KindDenied, Message: why.Message, Hint: why.Hint}
 			}

@@ -39,7 +39,6 @@ import (
 	"github.com/creto-systems/creto/sandbox"
 	sandboxkind "github.com/creto-systems/creto/sandbox/kind"
 	creto "github.com/creto-systems/creto/sdk/go"
-	"github.com/creto-systems/creto/server/datadir"
 )
 
 const stopResource = "test://rates"
@@ -61,8 +60,7 @@ type stopTest struct {
 }
 
 func newStopTest(t *testing.T) *stopTest {
-	config := DevConfig{Nodes: 1, edit: func(_ int, c *datadir.Config, _ *Options) { c.KillSwitchStopsReceiving = true }}
-	s := &stopTest{approvalTest: newApprovalTestOn(t, config)}
+	s := &stopTest{approvalTest: newApprovalTestOn(t, DevConfig{Nodes: 1})}
 	s.reader = s.dial(0, s.ReadToken, false)
 	s.sdk = must(creto.Dial(t.Context(), creto.Options{Addrs: []string{s.Servers()[0].GRPCAddr()}, CA: s.AdminSVID.Bundle, Token: s.ReadToken}))
 	t.Cleanup(func() { _ = s.sdk.Close() })

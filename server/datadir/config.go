@@ -74,8 +74,9 @@ type Config struct {
 	HealthMetrics bool `yaml:"health_metrics,omitempty"`
 	// IDs of monitoring certificates, from `creto setup --monitor`, that this node refuses.
 	RevokedMonitors []nhi.ID `yaml:"revoked_monitors,omitempty"`
-	// Also refuse to deliver messages to an agent that a kill switch stops. Set it on every node.
-	KillSwitchStopsReceiving bool `yaml:"kill_switch_stops_receiving,omitempty"`
+	// Refuse to deliver messages to an agent that a kill switch stops. They stay pending until they
+	// expire. Use the same value on every node. Default: `true`.
+	KillSwitchStopsReceiving *bool `yaml:"kill_switch_stops_receiving,omitempty"`
 	// Logging settings.
 	Log LogConfig `yaml:"log,omitempty"`
 	// Raft timeouts. On a slow network, increase all three by the same factor.
@@ -138,12 +139,11 @@ type Config struct {
 	// `?endpoint=URL&region=REGION` to override them. Use the same URL on every node.
 	Archive string `yaml:"archive,omitempty"`
 	// Time that nodes keep events that are also in the archive, such as `30d`. At least `2d`.
-	// Requires `archive`. Use the same value on every node. Default: nodes keep everything.
+	// Requires `archive`. Use the same value on every node. Coding clients' allowed tool calls leave
+	// only once their arguments have expired. Default: nodes keep everything.
 	KeepLocal time.Duration `yaml:"keep_local,omitempty"`
 	// Time that nodes keep the signatures of archived usage and approval events. From `2d` to
-	// `keep_local`. With it, coding clients' allowed tool calls also leave the nodes once their arguments
-	// have expired. Default: `2d` in a cluster that was founded at feature level 7 or later;
-	// in an older one, neither leaves early.
+	// `keep_local`, which it needs. Default: `2d`.
 	KeepSignatures time.Duration `yaml:"keep_signatures,omitempty"`
 }
 

@@ -51,8 +51,7 @@ func NewKillSwitchCmd(env *cmdenv.Env) *cobra.Command {
 	return cmdenv.Group("kill-switch", "Stop an agent or all agents",
 		`A kill switch refuses all new work of an agent and its sub-agents, or of every agent in the
 tenant. It ends their running sandboxes and withholds the messages they have queued. Calls that
-are running can finish, and usage is still recorded. A stopped agent can still receive messages,
-unless node.yaml sets kill_switch_stops_receiving.
+are running can finish, and usage is still recorded. Messages to a stopped agent stay pending.
 
 The tenant's authority signs, unless you pass --as. Any approver can stop an agent and clear their
 own switch. A member can do so for their own agents. Everything else requires the tenant-admin or
