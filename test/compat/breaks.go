@@ -31,6 +31,7 @@ var Breaks = []Break{
 	script(twoReadings, "strict_files.txt", "exec creto apply -f doubtful --yes\n", "exit 1 creto apply -f doubtful --yes\n"),
 	script(twoReadings, "inputfiles.txt", "exec creto price simulate --book book.yaml --usage doubtful.yaml -q\nstdout '^0\\.19$'", "exit 1 creto price simulate --book book.yaml --usage doubtful.yaml"),
 	script(twoReadings, "config_gateways.txt", "exec creto config check programs.yaml", "exit 1 creto config check programs.yaml"),
+	script("A kill switch stops an agent from receiving messages.", "message.txt", "exec creto message receive --agent ann\nexec creto kill", "exit 2 creto message receive --agent ann\nexec creto kill"),
 	script(applyStrict, "strict_files.txt", "clear --yes --strict", "clear --yes"),
 	{Changelog: applyStrict, Test: "TestCommandsAndFlags", Report: "creto apply --strict: removed"},
 	script("A command changes only what it is given.", "import.txt", "latest --event-time\n! exec", "latest --event-time --remove rounding\n! exec"),
