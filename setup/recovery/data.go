@@ -38,6 +38,8 @@ type Data struct {
 	Restored bool `json:"restored,omitempty"`
 	// RestoredAfterRelease8 is set by a restore whose nodes have run no release that serves every feature level.
 	RestoredAfterRelease8 bool `json:"restored_after_release_8,omitempty"`
+	// NewDefaults is only preserved, because release 0.8 reads it after a rollback.
+	NewDefaults bool `json:"new_defaults,omitempty"`
 	// OnlyRemoteBackups is set if the cluster was created after release 0.6, so that `backups` replaces the
 	// local backups. Its JSON name is that of an earlier meaning.
 	OnlyRemoteBackups bool `json:"outage_grace,omitempty"`

@@ -51,6 +51,9 @@ func testSetupCluster(t *testing.T, release string) {
 		s.run("", "setup creto.yaml --finalize --yes")
 	} else {
 		s.run("", "setup creto.yaml --finalize --yes", renewal)
+		if s.level < 7 {
+			stop = s.adoptDefaults(stop)
+		}
 		s.awaitGateway()
 	}
 	s.awaitLevel(ledger.SupportedLevel)
@@ -66,6 +69,16 @@ func testSetupCluster(t *testing.T, release string) {
 	check(t, os.RemoveAll(s.path("backups")))
 	check(t, os.Rename(s.path("released-backups"), s.path("backups")))
 	s.restore("newest", "write a new directory for the sandbox host box")
+}
+
+// adoptDefaults restarts the node of a cluster whose release had other defaults than today's.
+func (s *site) adoptDefaults(stop func()) func() {
+	s.t.Helper()
+	if got := s.config().Console.OIDC[0].OutageGrace; got.Hours() != 8 {
+		s.t.Errorf("got outage_grace %v, want that of a new cluster", got)
+	}
+	stop()
+	return s.startServer()
 }
 
 // continueTeams repeats the work of a fixture from level 6 on with its teams, people, workloads and
@@ -113,6 +126,8 @@ func TestSetupClusterLevel5(t *testing.T) {
 	s.editTeamPolicy()
 	s.wantSupervision("tools-support")
 	s.run("", "setup creto.yaml --yes", "supervision of support: enforce", "remove 7 unedited copies", "remove the usage action")
+	stop = s.adoptDefaults(stop)
+	s.awaitGateway()
 	s.wantSupervision("team-approvers")
 	s.run("authority", "policy explain tool.Bash repo --agent coder --params @push.json -o json", `"policy": "approval"`)
 	s.operate("500", "600")
