@@ -36,6 +36,8 @@ type Finding struct {
 	Runbook string `json:"runbook,omitempty"` // name of a page in docs/runbooks
 	Skipped bool   `json:"skipped,omitempty"` // the check did not run; Level is OK all the same
 
+	// Unread is set for a skipped check whose data the cluster did not return.
+	Unread bool `json:"-"`
 	// Subject tells apart the findings of one check and node that end separately.
 	Subject string `json:"-"`
 	// Failing marks a warning about something that fails or is about to, in a check whose other warnings are advice.
@@ -120,6 +122,7 @@ func (c check) skip(format string, args ...any) { c.ok(skipPrefix+format, args..
 
 // notChecked reports a check whose data the caller could not read.
 func (c check) notChecked(what string, err error) {
+	_, c.base.Unread = status.FromError(err)
 	c.skip("%s: %s", what, status.Convert(err).Message())
 }
 

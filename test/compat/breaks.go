@@ -108,6 +108,7 @@ var Breaks = []Break{
 	script(undecidable, "policy_replay.txt", "exec creto policy replay\n", "exit 9 creto policy replay\n"),
 	script("`creto policy check` fails without policy files.", "starters.txt", "exec creto policy check\nstderr 'checked only the default policy'", "exit 1 creto policy check\nstderr 'no policy files'"),
 	script(chosenTrust, "verify_unknown.txt", "exit 14 creto verify files/trust.txt\nstdout", "exit 1 creto verify files/trust.txt\nstderr"),
+	script("`doctor` with credentials that cannot read", "connection_expiry.txt", "! stderr warning\nexec creto doctor", "! stderr warning\nexit 9 creto doctor"),
 	{Changelog: "`--fail-on-difference` is gone", Test: "TestCommandsAndFlags", Report: "creto inference reconcile --fail-on-difference: removed"},
 	{Changelog: "`--keep` is gone.", Test: "TestCommandsAndFlags", Report: "creto budget set --keep: removed"},
 	{Changelog: "`--keep` is gone.", Test: "TestCommandsAndFlags", Report: "creto quota set --keep: removed"},

@@ -53,11 +53,11 @@ running or stopped, and needs no valid certificate. Run that form as the node's 
 
 With --tenant, it also reports that tenant's agents, services, gateways, connection tokens and read
 tokens whose access ends soon, and its unresolved model calls. These checks need only the tenant's
-read token, or the connection of a tenant admin or registrar. Without an admin certificate, pass
+read token, or the connection of a tenant admin. Without an admin certificate, pass
 --tenant-only. Otherwise the access check fails, because the cluster was not checked.
 
-The exit code is 0 if there are at most warnings, 1 if a check failed, and 6 if no node could be
-reached. --strict also exits with 1 on a warning.`,
+The exit code is 0 if there are at most warnings, 1 if a check failed, 6 if no node could be reached,
+and 9 if a check could not read its data with your role. --strict also exits with 1 on a warning.`,
 		Example: "  creto doctor\n  creto doctor -o json --strict\n  creto doctor --tenant-only --token-file acme/read-token\n  sudo -u creto creto doctor --dir /var/lib/creto",
 		RunE: func(c *cobra.Command, _ []string) error {
 			report := &doctor.Report{Now: time.Now()}
@@ -101,6 +101,9 @@ reached. --strict also exits with 1 on a warning.`,
 			v, err := printFindings(env, report)
 			if err == nil && (v.Failures > 0 || strict && v.Warnings > 0) {
 				return &exit.Failure{Code: code, Err: errors.New("a check failed"), Silent: true}
+			}
+			if slices.ContainsFunc(report.Findings, func(f doctor.Finding) bool { return f.Unread }) {
+				env.Incomplete("a skipped check could not read its data; use the tenant's read token, or a tenant admin's login")
 			}
 			return err
 		},
