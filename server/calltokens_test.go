@@ -166,7 +166,7 @@ func TestCallTokens(t *testing.T) {
 		t.Errorf("got %+v, want the person, the agent, one method and no action", c)
 	}
 	call := strings.Replace(request("{}", "n", ""), `"pay"`, `"mcp.git.push"`, 1)
-	a.verified(a.want(coder.token, "POST /approvals", call, 200)["claim.call_token"], "mcp.git")
+	a.verified(a.want(coder.token, "POST /approvals", call, 200)["claim.call_token"], "mcp.git/call")
 	a.relay(0, &kind.StopBody{Agent: coder.id, By: a.by(0)})
 	_, stopped := tools.FilterOperations(t.Context(), filter)
 	a.wantCode("a stopped agent", stopped, codes.PermissionDenied)

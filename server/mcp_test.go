@@ -101,21 +101,14 @@ func TestMCPServerSeesEachPerson(t *testing.T) {
 	server.AddResource(&mcp.Resource{Name: "me", URI: "bank://me"}, func(_ context.Context, req *mcp.ReadResourceRequest) (*mcp.ReadResourceResult, error) {
 		return &mcp.ReadResourceResult{Contents: []*mcp.ResourceContents{{Text: bearer(req)}}}, nil
 	})
-	for audience, setting := range map[string]string{"mcp.bank": "", "mcp.bank/call": ", separate_audience: true"} {
-		t.Run(audience, func(t *testing.T) {
-			checkEachPerson(t, newMCPTest(t, 1, server, ", auth: creto, expose: [resources]"+setting), audience)
-		})
-	}
-}
-
-func checkEachPerson(t *testing.T, a *approvalTest, callAudience string) {
+	a := newMCPTest(t, 1, server, ", auth: creto, expose: [resources]")
 	people := map[string]bool{}
 	for i, protocol := range []string{"2025-11-25", "2026-07-28"} {
 		agent := a.holder(registry.Agent, nhi.ID{3, byte(i)}, mcpActions)
 		balancer := &roundRobin{base: a.client.Transport, token: agent.token}
 		balancer.use(a.Servers())
 		s := balancer.connect(t, protocol)
-		call := a.verified(callPay(t, s, map[string]any{"to": "é", "amount": 1.5}), callAudience)
+		call := a.verified(callPay(t, s, map[string]any{"to": "é", "amount": 1.5}), "mcp.bank/call")
 		digest := fmt.Sprintf("%x", sha256.Sum256([]byte(`{"amount":1.5,"to":"é"}`)))
 		if call.Actor.ID != agent.id.String() || call.Type != "human" || call.Delegation != "direct" || people[call.Subject] || len(call.Details) != 1 || call.Details[0]["arguments_sha256"] != digest {
 			t.Errorf("%s: got the call token %+v, want the agent, its own person and the arguments", protocol, call)

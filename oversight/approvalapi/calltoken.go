@@ -25,7 +25,7 @@ var errPrompted = invalid(errors.New("no call token: a client's own prompt is no
 
 // tokenAction describes a proposal for a call token. Callers use it before they submit anything, so
 // that an action that can have no token does not use up its approval.
-func (a *agent) tokenAction(p *proposal, separateAudience bool) (*calltoken.Action, error) {
+func (a *agent) tokenAction(p *proposal) (*calltoken.Action, error) {
 	if err := a.cfg.Tokens.Check(); err != nil {
 		return nil, err
 	}
@@ -35,9 +35,6 @@ func (a *agent) tokenAction(p *proposal, separateAudience bool) (*calltoken.Acti
 	action, err := calltoken.NewAction(p.bare.Operation, p.bare.Resource, cmp.Or(a.token.Account, a.tenant), p.arguments)
 	if err != nil {
 		return nil, invalid(fmt.Errorf("no call token: %w", err))
-	}
-	if separateAudience {
-		action.SeparateAudience()
 	}
 	return action, nil
 }

@@ -26,7 +26,7 @@ func (s *Service) ClaimApproval(ctx context.Context, req *cretov1.ClaimApprovalR
 		if req.GetPrompted() {
 			return nil, errPrompted
 		}
-		if action, err = a.tokenAction(p, req.GetSeparateAudience()); err != nil {
+		if action, err = a.tokenAction(p); err != nil {
 			return nil, err
 		}
 	}

@@ -36,7 +36,7 @@ func (s *Service) RequestApproval(ctx context.Context, req *cretov1.RequestAppro
 		return nil, err
 	}
 	if req.GetWithCallToken() && req.GetExecutionId() != "" {
-		if r.action, err = a.tokenAction(r.proposal, req.GetSeparateAudience()); err != nil {
+		if r.action, err = a.tokenAction(r.proposal); err != nil {
 			return nil, err
 		}
 	}

@@ -47,21 +47,13 @@ func NewAction(operation, resource string, account nhi.ID, arguments []byte) (*A
 		if own := "account:" + account.String(); resource != own {
 			return nil, fmt.Errorf("the resource of an MCP tool call must be the token's account, %s, but is %q", own, resource)
 		}
-		a.audience = mcpPrefix + server
+		a.audience = mcpPrefix + server + "/call" // no identity token has it
 	} else if strings.HasPrefix(strings.ToLower(resource), mcpPrefix) {
 		return nil, fmt.Errorf("resource %q starts with %q, which is reserved for MCP servers; use another name", resource, mcpPrefix)
 	}
 	var err error
 	a.Arguments, err = Digest(arguments)
 	return a, err
-}
-
-// SeparateAudience gives the call of an MCP tool an audience that no identity token has. Changing the
-// identity tokens instead would protect nobody, because an agent can ask for those without a gateway.
-func (a *Action) SeparateAudience() {
-	if strings.HasPrefix(a.audience, mcpPrefix) {
-		a.audience += "/call"
-	}
 }
 
 // Digest returns the SHA-256 of JSON in the form of RFC 8785, in hexadecimal. That form rounds numbers

@@ -16,7 +16,7 @@ func TestAudience(t *testing.T) {
 	own := "account:" + account.String()
 	for _, c := range []struct{ operation, resource, want string }{
 		{"pay", "payments", "payments"},
-		{"mcp.git.issues.create", own, "mcp.git"},
+		{"mcp.git.issues.create", own, "mcp.git/call"},
 		{"mcp.git.create", "account:" + nhi.ID{2}.String(), ""},
 		{"mcp.git", own, ""},
 		{"mcp..create", own, ""},

@@ -61,7 +61,7 @@ func (g *gate) authorize(ctx context.Context, c *call) (*execution, error) {
 	}
 	permission, err := g.checker.Authorize(ctx, toolcheck.Call{
 		Conversation: conversation,
-		Operation:    operation, Arguments: c.params["arguments"], WithToken: g.CallTokens, SeparateAudience: g.SeparateAudience,
+		Operation:    operation, Arguments: c.params["arguments"], WithToken: g.CallTokens,
 		Wait: g.Wait, StartWithin: max(g.Wait-runAllowance, minStartWindow),
 		StopWaiting: waiting.Done(), // nothing should start after the client has left
 		Progress: func(message string) {

@@ -74,8 +74,6 @@ type Config struct {
 	Disconnected func(jsonrpc.ID) bool
 	// CallTokens makes each tool call's token available to the server's connection; see CallToken.
 	CallTokens bool
-	// SeparateAudience gives those tokens an audience that no identity token has.
-	SeparateAudience bool
 }
 
 type callTokenKey struct{}

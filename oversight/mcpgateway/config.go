@@ -67,7 +67,7 @@ type ServerConfig struct {
 	// Auth identifies the caller to the server, in place of a key.
 	Auth  string             `yaml:"auth"`
 	OAuth *connection.Client `yaml:"oauth"`
-	// SeparateAudience gives call tokens another audience than the tokens that only name the caller.
+	// SeparateAudience is ignored: call tokens always have their own audience.
 	SeparateAudience bool `yaml:"separate_audience"`
 
 	Command  []string          `yaml:"command"`
@@ -244,8 +244,6 @@ func (s *ServerConfig) problem() (field, problem string) {
 		return ".auth", "must be creto or oauth; omit it to use a key"
 	case s.Auth != "" && (s.URL == "" || s.KeyFile+s.KeyEnv+s.KeyHeader != ""):
 		return ".auth", "needs a url, and cannot be used with key_file, key_env or key_header"
-	case s.SeparateAudience && s.Auth != authCreto:
-		return ".separate_audience", "needs auth: creto"
 	case s.Stateless && s.URL != "":
 		return ".stateless", "applies only to a command; a server with a url chooses its own protocol"
 	case s.OAuth != nil && s.Auth != authOAuth:

@@ -99,7 +99,7 @@ func (g *Gateway) startSession(c *caller, server *ServerConfig, stateless bool) 
 			Cluster: &s.callers, Tenant: g.Tenant, Name: server.Name, StateDir: filepath.Join(g.stateDir, c.account),
 			Wait: config.Wait, Timeout: g.Timeout, Drain: g.drainTime, Logf: logf,
 			RequestContext: withOrigin, Ready: keys.ready, Disconnected: s.disconnected, CallTokens: server.Auth == authCreto,
-			SeparateAudience: server.SeparateAudience, SandboxRun: c.run,
+			SandboxRun: c.run,
 		}, connected{s}, connected{f})
 		if err != nil {
 			s.log.Warn("session failed", "err", err)

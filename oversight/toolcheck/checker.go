@@ -84,8 +84,8 @@ type Call struct {
 	// ConfirmEdits runs an approver's arguments only after a prompt, and never without CanPrompt. It is
 	// for calls that run on the user's own machine.
 	ConfirmEdits bool
-	// WithToken asks for Execution.Token. With SeparateAudience, no identity token has its audience.
-	WithToken, SeparateAudience bool
+	// WithToken asks for Execution.Token.
+	WithToken bool
 }
 
 // Execution is the permission to run one call. It has no arguments except Edited, and can be passed
@@ -274,7 +274,7 @@ func (a *attempt) request(ctx context.Context, supersedes uint64) (*cretov1.Appr
 	defer cancel()
 	resp, err := cretov1.NewApprovalServiceClient(a.Cluster).RequestApproval(rpcCtx, &cretov1.RequestApprovalRequest{
 		Tenant: a.Tenant[:], Action: a.action(), IdempotencyKey: fmt.Sprintf("mcp/%s/%d", a.key, supersedes), Supersedes: supersedes,
-		ExecutionId: rand.Text(), CallId: a.ID, Conversation: a.Conversation, WithCallToken: a.WithToken, SeparateAudience: a.SeparateAudience,
+		ExecutionId: rand.Text(), CallId: a.ID, Conversation: a.Conversation, WithCallToken: a.WithToken,
 		Memory: a.References,
 	})
 	a.Warning = credentialWarning(resp.GetDetail())
@@ -377,7 +377,7 @@ func (a *attempt) claim(ctx context.Context, request uint64, prompted bool) erro
 	defer cancel()
 	claim, err := cretov1.NewApprovalServiceClient(a.Cluster).ClaimApproval(ctx, &cretov1.ClaimApprovalRequest{
 		Tenant: a.Tenant[:], RequestId: request, Action: a.action(), ExecutionId: rand.Text(), CallId: a.ID, Conversation: a.Conversation,
-		Prompted: prompted, WithCallToken: a.WithToken, SeparateAudience: a.SeparateAudience,
+		Prompted: prompted, WithCallToken: a.WithToken,
 	})
 	if err != nil {
 		return err

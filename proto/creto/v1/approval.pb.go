@@ -201,7 +201,7 @@ type RequestApprovalRequest struct {
 	NewIdempotencyKey string `protobuf:"bytes,14,opt,name=new_idempotency_key,json=newIdempotencyKey,proto3" json:"new_idempotency_key,omitempty"`
 	// If true, claim has a call token. It has no effect without execution_id.
 	WithCallToken bool `protobuf:"varint,15,opt,name=with_call_token,json=withCallToken,proto3" json:"with_call_token,omitempty"`
-	// As in ClaimApprovalRequest.
+	// Ignored.
 	SeparateAudience bool `protobuf:"varint,16,opt,name=separate_audience,json=separateAudience,proto3" json:"separate_audience,omitempty"`
 	// Alternative to tenant: the ID as printed by the CLI.
 	TenantText    string `protobuf:"bytes,101,opt,name=tenant_text,json=tenantText,proto3" json:"tenant_text,omitempty"`
@@ -1539,8 +1539,7 @@ type ClaimApprovalRequest struct {
 	Prompted bool `protobuf:"varint,7,opt,name=prompted,proto3" json:"prompted,omitempty"`
 	// If true, the response has a call token.
 	WithCallToken bool `protobuf:"varint,8,opt,name=with_call_token,json=withCallToken,proto3" json:"with_call_token,omitempty"`
-	// If true, the call token for a tool of an MCP server has the audience mcp.NAME/call, which no
-	// identity token has.
+	// Ignored.
 	SeparateAudience bool `protobuf:"varint,9,opt,name=separate_audience,json=separateAudience,proto3" json:"separate_audience,omitempty"`
 	// Alternative to tenant: the ID as printed by the CLI.
 	TenantText    string `protobuf:"bytes,101,opt,name=tenant_text,json=tenantText,proto3" json:"tenant_text,omitempty"`
@@ -1659,7 +1658,7 @@ type ClaimApprovalResponse struct {
 	// One for each of the request's reservations. Settle them with BudgetService.Settle.
 	ReservationIds []uint64 `protobuf:"varint,4,rep,packed,name=reservation_ids,json=reservationIds,proto3" json:"reservation_ids,omitempty"`
 	// With with_call_token: a JWT that proves this claim to the API that runs the action. Its audience
-	// is mcp.NAME for a tool of an MCP server, and otherwise the action's resource. It expires within a minute.
+	// is mcp.NAME/call for a tool of an MCP server, and otherwise the action's resource. It expires within a minute.
 	CallToken     string `protobuf:"bytes,5,opt,name=call_token,json=callToken,proto3" json:"call_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

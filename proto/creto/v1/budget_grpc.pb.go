@@ -35,9 +35,9 @@ const (
 type BudgetServiceClient interface {
 	// GetBudget returns every budget that applies to spending from an account.
 	GetBudget(ctx context.Context, in *GetBudgetRequest, opts ...grpc.CallOption) (*GetBudgetResponse, error)
-	// SetBudget sets an account's budget for one currency and period. It keeps the amount spent and
-	// omitted options, and ends temporary raises. It requires a service token whose actions and
-	// delegation both name quota.set. An agent's token is always refused.
+	// SetBudget sets an account's budget for one currency and period. It keeps the amount spent,
+	// omitted options and, unless the limit is 0, temporary raises. It requires a service token whose
+	// actions and delegation both name quota.set. An agent's token is always refused.
 	SetBudget(ctx context.Context, in *SetBudgetRequest, opts ...grpc.CallOption) (*SetBudgetResponse, error)
 	// DeleteBudget removes an account's budget. It requires the same token as SetBudget.
 	DeleteBudget(ctx context.Context, in *DeleteBudgetRequest, opts ...grpc.CallOption) (*DeleteBudgetResponse, error)
@@ -117,9 +117,9 @@ func (c *budgetServiceClient) Settle(ctx context.Context, in *SettleRequest, opt
 type BudgetServiceServer interface {
 	// GetBudget returns every budget that applies to spending from an account.
 	GetBudget(context.Context, *GetBudgetRequest) (*GetBudgetResponse, error)
-	// SetBudget sets an account's budget for one currency and period. It keeps the amount spent and
-	// omitted options, and ends temporary raises. It requires a service token whose actions and
-	// delegation both name quota.set. An agent's token is always refused.
+	// SetBudget sets an account's budget for one currency and period. It keeps the amount spent,
+	// omitted options and, unless the limit is 0, temporary raises. It requires a service token whose
+	// actions and delegation both name quota.set. An agent's token is always refused.
 	SetBudget(context.Context, *SetBudgetRequest) (*SetBudgetResponse, error)
 	// DeleteBudget removes an account's budget. It requires the same token as SetBudget.
 	DeleteBudget(context.Context, *DeleteBudgetRequest) (*DeleteBudgetResponse, error)

@@ -843,7 +843,9 @@ type IdentityProviderStatus struct {
 	// When a refresh or a sign-in last showed whether the provider works, on any node. 0 if none has.
 	GrantNs int64 `protobuf:"varint,5,opt,name=grant_ns,json=grantNs,proto3" json:"grant_ns,omitempty"`
 	// Why that one failed. Empty if it succeeded.
-	GrantError    string `protobuf:"bytes,6,opt,name=grant_error,json=grantError,proto3" json:"grant_error,omitempty"`
+	GrantError string `protobuf:"bytes,6,opt,name=grant_error,json=grantError,proto3" json:"grant_error,omitempty"`
+	// How many people the provider has refused on this node, since it last accepted anybody on any node.
+	RefusedPeople uint32 `protobuf:"varint,7,opt,name=refused_people,json=refusedPeople,proto3" json:"refused_people,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -918,6 +920,13 @@ func (x *IdentityProviderStatus) GetGrantError() string {
 		return x.GrantError
 	}
 	return ""
+}
+
+func (x *IdentityProviderStatus) GetRefusedPeople() uint32 {
+	if x != nil {
+		return x.RefusedPeople
+	}
+	return 0
 }
 
 // ReloadStatus is the result of the node's last SIGHUP.
@@ -3905,7 +3914,7 @@ const file_creto_v1_cluster_proto_rawDesc = "" +
 	"\x0fmissing_current\x18\x03 \x01(\tR\x0emissingCurrent\x1a:\n" +
 	"\fMissingEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\xd3\x01\n" +
+	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\xfa\x01\n" +
 	"\x16IdentityProviderStatus\x12\x16\n" +
 	"\x06issuer\x18\x01 \x01(\tR\x06issuer\x12\x14\n" +
 	"\x05error\x18\x02 \x01(\tR\x05error\x12'\n" +
@@ -3913,7 +3922,8 @@ const file_creto_v1_cluster_proto_rawDesc = "" +
 	"\x0foutage_grace_ns\x18\x04 \x01(\x03R\routageGraceNs\x12\x19\n" +
 	"\bgrant_ns\x18\x05 \x01(\x03R\agrantNs\x12\x1f\n" +
 	"\vgrant_error\x18\x06 \x01(\tR\n" +
-	"grantError\"_\n" +
+	"grantError\x12%\n" +
+	"\x0erefused_people\x18\a \x01(\rR\rrefusedPeople\"_\n" +
 	"\fReloadStatus\x12\x14\n" +
 	"\x05count\x18\x01 \x01(\x04R\x05count\x12\x14\n" +
 	"\x05error\x18\x02 \x01(\tR\x05error\x12#\n" +
