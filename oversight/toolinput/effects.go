@@ -54,12 +54,23 @@ func (s *scan) call(words []string, input string) {
 			s.damage(words[0], args, input)
 		}
 	}
+	s.note(otherTask, s.packages && mayRunOtherPackage(program, args))
 	s.code(program, args, input)
 	s.wrapped(program, args, input)
 	if s.readsAPIs {
 		s.apiCall(program, args, input, size)
 		s.inline(program, args, input)
 	}
+}
+
+// mayRunOtherPackage reports whether a command runs a package that may not be the program of that name.
+// If the project has not installed biome, "npx biome" downloads somebody else's package.
+func mayRunOtherPackage(program string, args []string) bool {
+	if !matches("npx|bunx", program) {
+		return false
+	}
+	operands := operandsOf(args)
+	return len(operands) > 0 && !matches(ownPackages, operands[0])
 }
 
 // apply adds the effects of the rules that match a command.

@@ -76,6 +76,20 @@ func TestRequestsAndInlineCodeNeedLevel8(t *testing.T) {
 	}
 }
 
+func TestPackageOfAnotherNameNeedsLevel9(t *testing.T) {
+	for command, want := range map[string]bool{
+		"npx biome check .": true, "cd web && npx pytest": true, "npx eslint . && bunx gofmt": true,
+		"npx tsc --noEmit && go test": false, "npx @biomejs/biome check": false, "biome check .": false,
+	} {
+		if got := bashAt(level.V9, command).scan.effects[otherTask]; got != want {
+			t.Errorf("%s: got %t, want %t", command, got, want)
+		}
+		if bashAt(level.V8, command).scan.effects[otherTask] {
+			t.Errorf("%s: got the effect at level 8", command)
+		}
+	}
+}
+
 // Level 8 keeps every risk that level 7 finds, and understands only one more command.
 func FuzzLevel8(f *testing.F) {
 	for _, command := range level8Commands {

@@ -21,6 +21,7 @@ const (
 	infrastructureDestroy = "infrastructure-destroy"
 	localDelete           = "local-delete"
 	otherRemote           = "other-remote"
+	otherTask             = "other-task"
 	programWrite          = "program-write"
 	publish               = "publish"
 	secretRead            = "secret-read"
@@ -80,7 +81,7 @@ var effectRules = map[string][]string{
 		"terraform|tofu output|show", "terraform|tofu state pull|show", "pulumi * --show-secrets", "heroku config*", "docker|podman inspect", "dotnet user-secrets",
 	},
 	// context.parsed.commands has no subcommands of mise.
-	"other-task": {"mise !run|r", "mise exec|x", "mise !build*|check*|fmt*|format*|lint*|test*|typecheck*", "mise * :::"},
+	otherTask: {"mise !run|r", "mise exec|x", "mise !build*|check*|fmt*|format*|lint*|test*|typecheck*", "mise * :::"},
 }
 
 // Classes of programs and files, as patterns for [matches].
@@ -90,6 +91,8 @@ const (
 	interpreters = "python*|node|ruby|perl|php"
 	downloaders  = "curl|wget|http|xh|iwr|irm|invoke-webrequest|invoke-restmethod"
 	sqlClients   = "psql|pgcli|mysql|mariadb|sqlite3|sqlcmd|duckdb|clickhouse*|cockroach|cqlsh|snowsql|bq|mongo|mongosh|redis-cli|valkey-cli"
+	// The npm packages of these names are those programs, except that tsc only says to install TypeScript.
+	ownPackages = "@*/*|eslint|jest|mocha|next|playwright|prettier|prisma|stylelint|tsc|tsx|turbo|vite|vitest|webpack"
 	// The arguments of these are never a command.
 	inert = "echo|printf|cat|grep|egrep|rg|sed|awk|jq|ls|head|tail|wc|man|which|git|gh|pytest"
 	// One of the arguments of these starts a command.
