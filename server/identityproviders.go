@@ -78,7 +78,7 @@ func (all identityProviders) status() (list []*cretov1.IdentityProviderStatus) {
 		if h, known := p.Health(); known {
 			st := &cretov1.IdentityProviderStatus{
 				Issuer: p.Issuer, ClientRejected: h.ClientRejected, OutageGraceNs: int64(p.OutageGrace),
-				GrantNs: nanosOrZero(h.LastGrant.At), GrantError: h.LastGrant.Failure,
+				GrantNs: nanosOrZero(h.LastGrant.At), GrantError: h.LastGrant.Failure, RefusedPeople: uint32(h.Refused),
 			}
 			if h.Err != nil {
 				st.Error = validText(h.Err)

@@ -56,6 +56,9 @@ func (p *Provider) Redeem(ctx context.Context, code string, a Attempt) (*Identit
 // signIn redeems an authorization code or a device code.
 func (p *Provider) signIn(ctx context.Context, limit *rate.Limiter, form url.Values, device bool, want expected) (*Identity, Session, error) {
 	m, t, err := p.requestTokens(ctx, limit, form, device)
+	if !device { // a provider can refuse the device flow to a client that works
+		p.noteClient(err)
+	}
 	if IsOutage(err) {
 		p.health.suspectOutage() // anybody can start a sign-in and choose its code, so this proves nothing
 	}
@@ -146,8 +149,9 @@ func (p *Provider) PollDevice(ctx context.Context, deviceCode string) (*Identity
 // after an error, because the provider may already have rotated the refresh token.
 func (p *Provider) Refresh(ctx context.Context, s Session) (*Identity, Session, error) {
 	m, t, err := p.requestTokens(ctx, p.refreshes, url.Values{"grant_type": {"refresh_token"}, "refresh_token": {s.RefreshToken}}, s.Device)
-	p.noteRefresh(err)
+	p.noteClient(err)
 	if err != nil {
+		p.health.noteRefusal(s.Subject, err)
 		p.health.noteGrant(nil, err)
 		return nil, s, err
 	}

@@ -49,6 +49,9 @@ type Health struct {
 	Err            error // why sign-ins fail; nil if they do not
 	ClientRejected bool  // the provider answers, but refuses the client's ID or secret
 	LastGrant      Grant
+	// Refused counts the people whose refresh the provider has refused since it last accepted anybody.
+	// Keycloak answers for everybody as for a leaver while its directory is down.
+	Refused int
 }
 
 // Grant is the result of a request for the tokens of a person who has an account. It shows an
@@ -65,7 +68,8 @@ type health struct {
 	grant   Grant  // the latest, on any node
 	// suspect means that a request has failed, so the next check must include the token endpoint.
 	suspect bool
-	// rejected is the answer to a refresh with the secret whose digest is in secret. It outlasts a check,
+	refused map[string]bool // by subject
+	// rejected is the answer to a request with the secret whose digest is in secret. It outlasts a check,
 	// because some providers refuse a made-up code before they look at the secret.
 	rejected error
 	secret   [sha256.Size]byte
@@ -78,6 +82,7 @@ func (p *Provider) Health() (_ Health, known bool) {
 	defer h.mu.Unlock()
 	result := h.probed
 	result.LastGrant = h.grant
+	result.Refused = len(h.refused)
 	switch {
 	case result.Err != nil:
 	case h.rejected != nil:
@@ -95,7 +100,29 @@ func (p *Provider) LearnGrant(g Grant) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if g.At.After(h.grant.At) {
-		h.grant = g
+		h.setGrant(g)
+	}
+}
+
+func (h *health) setGrant(g Grant) {
+	h.grant = g
+	if g.Failure == "" {
+		h.refused = nil
+	}
+}
+
+// maxRefused limits Health.Refused.
+const maxRefused = 1000
+
+// noteRefusal records a refresh that the provider has refused.
+func (h *health) noteRefusal(subject string, err error) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if answer, ok := errors.AsType[*Error](err); ok && answer.Denied() && len(h.refused) < maxRefused {
+		if h.refused == nil {
+			h.refused = make(map[string]bool)
+		}
+		h.refused[subject] = true
 	}
 }
 
@@ -117,7 +144,7 @@ func (h *health) noteGrant(who *Identity, err error) {
 		g.Failure = firstLine(err)
 		h.suspect = true
 	}
-	h.grant = g
+	h.setGrant(g)
 }
 
 func (h *health) suspectOutage() {
@@ -132,8 +159,8 @@ func firstLine(err error) string {
 	return strings.ToValidUTF8(line[:min(len(line), 200)], "?")
 }
 
-// noteRefresh records what a person's refresh shows about the client secret.
-func (p *Provider) noteRefresh(err error) {
+// noteClient records what a request for tokens shows about the client secret.
+func (p *Provider) noteClient(err error) {
 	secret, h := p.secretDigest(), &p.health
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -262,6 +262,34 @@ func TestWatch(t *testing.T) {
 	}
 }
 
+func TestSignInShowsAnExpiredSecret(t *testing.T) {
+	f := newFakeProvider(testIssuer)
+	f.answer = func(*http.Request) (int, object) { return http.StatusUnauthorized, object{"error": "invalid_client"} }
+	if _, _, err := f.Redeem(t.Context(), "code", Attempt{}); err == nil {
+		t.Fatal("the sign-in succeeded")
+	}
+	if got, known := f.Health(); !known || !got.ClientRejected {
+		t.Errorf("got %+v, want a rejected client", got)
+	}
+}
+
+func TestRefusedPeopleAreCountedButNoOutage(t *testing.T) {
+	f := newFakeProvider(testIssuer)
+	f.answer = func(*http.Request) (int, object) { return http.StatusBadRequest, object{"error": "invalid_grant"} }
+	for _, subject := range []string{"a", "b", "a", "c"} {
+		if _, _, err := f.Refresh(t.Context(), Session{Subject: subject, RefreshToken: "token"}); err == nil {
+			t.Fatal("the refresh succeeded")
+		}
+	}
+	if got, _ := f.Health(); got.Refused != 3 || got.Err != nil {
+		t.Errorf("got %+v, want three refused people and no outage", got)
+	}
+	f.LearnGrant(Grant{At: time.Now()})
+	if got, _ := f.Health(); got.Refused != 0 {
+		t.Errorf("got %d refused people after another node's success, want none", got.Refused)
+	}
+}
+
 func TestOnlyPeopleWithAnAccountShowAnOutage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeProvider(testIssuer)

@@ -45,11 +45,16 @@ func (r *Report) checkModelCalls(up []Node) {
 	}
 }
 
+// manyRefused is how many people a provider must refuse in a row, on one node, to be in doubt itself.
+const manyRefused = 3
+
 // checkIdentityProviders checks that every node can refresh logins.
 func (r *Report) checkIdentityProviders(up []Node) {
 	worst, failingOn := map[string]*cretov1.IdentityProviderStatus{}, map[string][]string{}
+	refused := map[string]uint32{}
 	for _, n := range up {
 		for _, p := range n.Status.GetIdentityProviders() {
+			refused[p.GetIssuer()] = max(refused[p.GetIssuer()], p.GetRefusedPeople())
 			switch issuer := p.GetIssuer(); {
 			case p.GetError() != "" && p.GetError() != p.GetGrantError():
 				worst[issuer] = p
@@ -65,10 +70,10 @@ func (r *Report) checkIdentityProviders(up []Node) {
 		if grace := time.Duration(p.GetOutageGraceNs()); grace > 0 {
 			effect = "logins last up to " + span(grace) + " from their last refresh"
 		}
-		// These are warnings, so that the exit code stays that of the cluster itself.
+		// Only a rejected secret is a failure, because it does not pass by itself.
 		switch nodes := firstNames(failingOn[issuer]); {
 		case p.GetClientRejected():
-			c.warn("create a new client secret at the provider, put it in `client_secret_file` and run `creto setup`",
+			c.fail("create a new client secret at the provider, put it in `client_secret_file` and run `creto setup`",
 				"the identity provider %s rejects Creto's client secret on %s, so nobody can sign in, and logins end within an hour: %s", issuer, nodes, p.GetError())
 		case p.GetError() != "" && failingOn[issuer] == nil:
 			c.warn("check the provider's status page, and the nodes' route to it; a successful sign-in or refresh ends this warning",
@@ -77,6 +82,9 @@ func (r *Report) checkIdentityProviders(up []Node) {
 		case p.GetError() != "":
 			c.warn("check the provider's status page, and the nodes' route to it",
 				"the identity provider %s is unreachable from %s, so nobody can sign in there, and %s: %s", issuer, nodes, effect, p.GetError())
+		case refused[issuer] >= manyRefused:
+			c.warn("sign in to test the provider, and check its user directory, such as LDAP; refused people run `creto login` afterward",
+				"the identity provider %s has refused at least %d people in a row, and their logins have ended", issuer, refused[issuer])
 		default:
 			c.ok("the identity provider %s answers", issuer)
 		}
