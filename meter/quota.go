@@ -177,6 +177,10 @@ func (m *Meter) decideQuota(v ledger.View, ev *ledger.Event, at ledger.Stamp) le
 	if refused != nil {
 		return refused.Decision()
 	}
+	// Any other signer restores the raises with further events, which a token cannot send.
+	if byToken := ev.Gateway != nil && !ev.Confirmed; byToken && b.Limit > 0 && v.Active() >= level.RaisesByToken {
+		writes = append(writes, KeepRaises(Ahead(v, writes), v, b)...)
+	}
 	return ledger.Decision{Writes: writes}
 }
 

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/creto-systems/creto/ledger"
 	meterkind "github.com/creto-systems/creto/meter/kind"
@@ -181,6 +182,12 @@ func TestSetBudgetKeepsOmittedOptions(t *testing.T) {
 	b.want(b.admin.token, put, `{"limit": "6", "currency": "USD", "period": "day"}`, 200, "budget.limit=6.00", "budget.mode=notify", "budget.thresholds.0=80")
 	b.want(b.admin.token, put, `{"limit": "5", "currency": "USD", "period": "day", "mode": "block", "thresholds": [90]}`, 200,
 		"budget.mode=block", "budget.thresholds.#=1", "budget.thresholds.0=90")
+
+	b.byAuthority(meterkind.Raise, &meterkind.RaiseBody{
+		Account: b.bot.account, Meter: "cost_usd", Period: meterkind.Day, By: 2e9, Until: time.Now().Add(time.Hour).UnixNano(), Reason: "launch",
+	})
+	b.want(b.admin.token, put, `{"limit": "7", "currency": "USD", "period": "day"}`, 200, "budget.limit=9.00", "warnings.#=0")
+	b.want(b.admin.token, put, `{"limit": "0", "currency": "USD", "period": "day"}`, 200, "budget.limit=0.00", "warnings.#=1")
 }
 
 func TestTokenReservations(t *testing.T) {

@@ -7,10 +7,13 @@ import (
 	"slices"
 	"time"
 
+	"github.com/creto-systems/creto/access/change"
+	"github.com/creto-systems/creto/admin/budgetedit"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/limits"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	creto "github.com/creto-systems/creto/sdk/go"
 )
 
 // readQuotas returns the counters of the accounts that the files name, by path, and the ledger's time.
@@ -95,18 +98,20 @@ func (p *Plan) planQuotas(ctx context.Context, cfg Config, spec *Manifest, curre
 			p.Warnings = append(p.Warnings, m.Warnings()...)
 		}
 		stored := counters[q.Account]
-		for _, warning := range slices.Concat(limits.EndedRaises(stored.Find(b), m), []string{limits.Restart(b, stored.Quotas())}) {
-			if warning != "" {
-				p.Warnings = append(p.Warnings, fmt.Sprintf("quota %s: %s", q.name(), warning))
-			}
+		if warning := limits.Restart(b, stored.Quotas()); warning != "" {
+			p.Warnings = append(p.Warnings, fmt.Sprintf("quota %s: %s", q.name(), warning))
+		}
+		old := stored.Find(b)
+		for _, note := range limits.KeptRaises(b, old, m) {
+			p.Notes = append(p.Notes, fmt.Sprintf("quota %s: %s", q.name(), note))
 		}
 		change := quotaChange(action, q.name(), was, want, m)
-		change.kind, change.body = kind.Set, func() ([]byte, error) {
+		change.send = func(ctx context.Context, to Submitter) error {
 			b.Account = cfg.Tenant
 			if q.Account != "" {
 				b.Account = spec.IDs[q.Account]
 			}
-			return b.Encode()
+			return budgetedit.Change(ctx, rootAccount{to}, *b, old)
 		}
 		plan = append(plan, change)
 	}
@@ -114,6 +119,14 @@ func (p *Plan) planQuotas(ctx context.Context, cfg Config, spec *Manifest, curre
 		plan = append(plan, quotaChange(Extra, name, have[name], nil, meters[have[name].GetMeter()]))
 	}
 	return plan, nil
+}
+
+// rootAccount submits events as the other steps of a plan do.
+type rootAccount struct{ to Submitter }
+
+func (r rootAccount) Submit(ctx context.Context, e change.Event) error {
+	_, err := r.to.Do(ctx, e.Kind, e.Body, creto.WithAccount(nhi.ID{}))
+	return err
 }
 
 // quotaChange describes a change between two quotas, one of which can be nil.

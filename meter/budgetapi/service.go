@@ -130,11 +130,14 @@ func (s *service) SetBudget(ctx context.Context, req *cretov1.SetBudgetRequest) 
 	if err != nil {
 		return nil, err
 	}
-	resp := &cretov1.SetBudgetResponse{Index: index, Warnings: limits.EndedRaises(old, limits.MoneyMeter(q.Meter))}
+	resp := &cretov1.SetBudgetResponse{Index: index}
 	for _, b := range now.GetBudgets() {
 		if b.GetAccount() == now.GetAccount() && kind.MoneyMeter(b.GetCurrency()) == q.Meter && b.GetPeriod() == q.Period.Span(q.Last) {
 			resp.Budget = b
 		}
+	}
+	if hasRaises := resp.GetBudget().GetLimit() != resp.GetBudget().GetBaseLimit(); !hasRaises {
+		resp.Warnings = limits.EndedRaises(old, limits.MoneyMeter(q.Meter))
 	}
 	return resp, nil
 }
