@@ -10,11 +10,11 @@ import (
 	"github.com/creto-systems/creto/oversight/policy"
 )
 
-// A CatchAllError reports permits that could be meant as additions, or as all that is allowed.
-type CatchAllError struct{ Rule string }
+// An OmittedPermitError reports permits that could be meant as additions, or as all that is allowed.
+type OmittedPermitError struct{ Rule string }
 
-func (e *CatchAllError) Error() string {
-	return fmt.Sprintf("the file has permits, but not the published rule %q, which permits everything", e.Rule)
+func (e *OmittedPermitError) Error() string {
+	return fmt.Sprintf("the file has permits, but not the published permit %q", e.Rule)
 }
 
 // A Merge adds files to the published policy. A rule, chain or total of the files replaces the published
@@ -45,6 +45,7 @@ func (m Merge) Source() (merged *policy.Source, kept []string, err error) {
 		}
 	}
 	givenHard, givenSoft := splitRules(m.Files.Hard), splitRules(m.Files.Soft)
+	editsPermits := slices.ContainsFunc(hard, func(r rule) bool { return isOwnPermit(r) && givenHard.index(r.id) >= 0 })
 	for _, r := range slices.Concat(givenHard, givenSoft) { // a rule can move to the other set
 		if r.id != "" && !take(&hard, r.id, ruleID) {
 			take(&soft, r.id, ruleID)
@@ -52,9 +53,12 @@ func (m Merge) Source() (merged *policy.Source, kept []string, err error) {
 	}
 	if i := slices.IndexFunc(hard, isCatchAll); i >= 0 && slices.ContainsFunc(givenHard, isPermit) {
 		if !m.First && !slices.ContainsFunc(givenHard, isCatchAll) {
-			return nil, nil, &CatchAllError{hard[i].id}
+			return nil, nil, &OmittedPermitError{hard[i].id}
 		}
 		hard = slices.DeleteFunc(hard, isCatchAll)
+	}
+	if i := slices.IndexFunc(hard, isOwnPermit); i >= 0 && editsPermits {
+		return nil, nil, &OmittedPermitError{hard[i].id}
 	}
 	merged = new(*m.Files)
 	merged.Hard = appendRules(m.Files.Hard, hard, &kept)
@@ -69,6 +73,8 @@ func (m Merge) Source() (merged *policy.Source, kept []string, err error) {
 }
 
 func isPermit(r rule) bool { return strings.Contains(r.formatted, "\npermit") }
+
+func isOwnPermit(r rule) bool { return isPermit(r) && !isGenerated(r) }
 
 func isCatchAll(r rule) bool {
 	return strings.HasSuffix(strings.Join(strings.Fields(r.formatted), ""), "permit(principal,action,resource);")

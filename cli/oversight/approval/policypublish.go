@@ -99,9 +99,9 @@ func mergeFiles(m team.Merge, resolve policy.Resolver) (*policy.Source, []string
 		return nil, nil, err
 	}
 	merged, kept, err := m.Source()
-	if e, ok := errors.AsType[*team.CatchAllError](err); ok {
-		return nil, nil, exit.UsageError(fmt.Errorf("%s: %w", m.Files.HardName, err), "to allow only what is permitted by name, pass --remove "+shellword.Quote(e.Rule),
-			fmt.Sprintf("to keep it, add to the file: @id(%q) permit (principal, action, resource);", e.Rule))
+	if e, ok := errors.AsType[*team.OmittedPermitError](err); ok {
+		return nil, nil, exit.UsageError(fmt.Errorf("%s: %w", m.Files.HardName, err), "to remove it, pass --remove "+shellword.Quote(e.Rule),
+			"to keep it, add it to the file; `creto policy show` prints it")
 	}
 	return merged, kept, exit.LocalOr(err)
 }
