@@ -30,8 +30,6 @@ func workloadSelector(r *request, trusted []string, audience string) (*workload.
 		return nil, nil
 	case !slices.Contains(trusted, s.Issuer):
 		return nil, failure(http.StatusBadRequest, "Choose the workload's issuer, or clear its subject and claims to get an API key.")
-	case s.Warning() != "":
-		return nil, failure(http.StatusBadRequest, "Anyone who opens a pull request could start a matching job. Add a claim such as event_name=push.")
 	}
 	return s, asInputError(s.Review())
 }

@@ -21,21 +21,18 @@ func (s *Selector) Review() error {
 	if s.Issuer == GitHubIssuer && !slices.ContainsFunc(s.combinations()[0], namesOwner) {
 		return errors.New("any repository on GitHub could match these claims; add a subject, or the claim repository_id or repository_owner_id")
 	}
+	if s.Issuer == GitHubIssuer && slices.ContainsFunc(s.combinations(), admitsAnyEvent) {
+		return errors.New("anyone who opens a pull request or comments could start a matching job; add a claim such as event_name=push")
+	}
 	return nil
 }
 
-// Warning says how strangers can start a run that a valid selector accepts, or returns "". GitHub runs
-// pull_request_target, and events such as comments, on the default branch.
-func (s *Selector) Warning() string {
-	excludes := func(c Claim) bool {
-		return c.Name == "event_name" && c.Value != "pull_request_target" ||
+// admitsAnyEvent reports whether claims match pull_request_target and comments without naming them.
+// GitHub runs those on the default branch.
+func admitsAnyEvent(claims []Claim) bool {
+	return !slices.ContainsFunc(claims, func(c Claim) bool {
+		return c.Name == "event_name" ||
 			c.Name == "ref" && strings.HasPrefix(c.Value, "refs/tags/") ||
 			c.Name == "sub" && strings.Contains(c.Value, ":ref:refs/tags/")
-	}
-	admits := func(claims []Claim) bool { return !slices.ContainsFunc(claims, excludes) }
-	if s.Issuer != GitHubIssuer || !slices.ContainsFunc(s.combinations(), admits) {
-		return ""
-	}
-	return "this binding can match pull_request_target runs, which anyone who opens a pull request can start; " +
-		"to exclude them, unbind it and bind again with a claim such as event_name=push"
+	})
 }

@@ -8,6 +8,7 @@ import (
 	access "github.com/creto-systems/creto/access/kind"
 	"github.com/creto-systems/creto/access/people"
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
@@ -24,7 +25,8 @@ var UserClaims = []string{"actor", "user_login"}
 // signs it. It outlasts the binding, so that replacing one never leaves a job without it.
 type StartersBody struct {
 	Name string `cbor:"1,keyasint"` // of the binding, which need not exist yet
-	// Required keeps a job from asking a second person if its starter matches nobody.
+	// Required keeps a job from asking a second person if its starter matches nobody. From level 9,
+	// that also holds for a workload without settings.
 	Required bool `cbor:"2,keyasint,omitzero"`
 	// Claims are those of which the first present one names the starter. Without them UserClaims apply,
 	// and a JWT that has none of those, such as a pod's, has no starter.
@@ -111,7 +113,8 @@ func recordJob(v ledger.View, ev *ledger.Event, b *jobBody) ledger.Decision {
 	}
 	p.Job = v.NextIndex()
 	p.Starters = b.Starters
-	p.NeedsStarter = GetStarters(v, b.Name).Body.Required
+	settings := GetStarters(v, b.Name)
+	p.NeedsStarter = settings.Body.Required || settings.Index == 0 && v.Active() >= level.KnownStarters
 	writes := ledger.RegistryWrites(registry.SetTokenProvenance(b.Token, p)...)
 	for _, subject := range append([]nhi.ID{b.Agent}, b.Starters...) { // erasing any of them erases the claims
 		writes = append(writes, people.NotePersonalData(v, subject))

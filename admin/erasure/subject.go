@@ -180,7 +180,7 @@ func (s *subject) Check() error {
 			continue
 		}
 		if _, bound := workload.Get(s.view, b.Name); bound && workload.GetStarters(s.view, b.Name).Index == index {
-			return fmt.Errorf("the workload %q lists the person with other CI users; remove the person from its starters in the set-up file, and run setup", b.Name)
+			return fmt.Errorf("the workload %q lists the person with other CI users; remove the person from its starters in the set-up file, or with `creto workload starters`", b.Name)
 		}
 	}
 	return nil

@@ -25,7 +25,7 @@ func (r *Report) CheckStarters(workloads []*cretov1.WorkloadBinding, err error) 
 	}
 	for _, w := range workloads {
 		if index := w.GetUnidentifiedJobIndex(); index != 0 {
-			fix := fmt.Sprintf("`creto event get %d --addenda` shows the CI user; have them sign in, or map them under `starters` in the set-up file", index)
+			fix := fmt.Sprintf("`creto event get %d --addenda` shows the CI user; have them sign in, or map them under `starters` in the set-up file or with `creto workload starters`", index)
 			c.warn(fix, "starter not identified for a job of the workload %s, so its requests are refused if it requires a starter, and otherwise that person can approve them", w.GetName())
 		}
 	}

@@ -198,6 +198,23 @@ func TestStarterCannotApprove(t *testing.T) {
 	m.wantCauses(start(m.deputy.ID), "starter!")
 }
 
+func TestUnknownStarterIsRefusedByDefault(t *testing.T) {
+	m := newMakers(t, level.KnownStarters, roles.Registrar)
+	c := m.create(m.Authority, m.Authority, m.Authority)
+	binding := m.bind(m.Authority, c)
+	job := func(starters ...nhi.ID) credential {
+		job := credential{c.agent, c.link, m.exchange(binding)}
+		m.Accepted(m.recordJob(job, starters...))
+		return job
+	}
+	if got := describe(m.ask(job())); !strings.Contains(got, "map their CI user") {
+		t.Errorf("got %q, want a refusal that says how to identify the starter", got)
+	}
+	m.wantCauses(job(m.deputy.ID), "starter!")
+	m.must(workload.KindStarters, &workload.StartersBody{Name: "ci"})
+	m.wantCauses(job(), "starter")
+}
+
 func TestApproversOwnTokenCannotClaim(t *testing.T) {
 	m := newMakers(t, level.Causes, roles.Registrar)
 	c := m.create(m.Authority, m.Authority, m.Authority)

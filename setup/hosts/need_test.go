@@ -66,7 +66,7 @@ func TestPlanNamesTheChangedSettings(t *testing.T) {
 		{from: "admins:", to: "backups: s3://b\narchive: s3://a\nadmins:", want: "(archive, backups)" + restart},
 		{from: "admins:", to: "mcp_servers: [{name: a, url: 'https://a.example.org'}]\nadmins:", want: "(mcp_servers)" + restart},
 		{from: "admins:", to: "mail: {smtp: 'relay:25', from: a@example.org}\nadmins:", want: "(mail)" + restart},
-		{from: "admins:", to: "teams: [{name: t, budget: 1USD/day, workloads: [{name: w, owner: ada, claims: {repository_id: 1}}]}]\nadmins:", want: "(workloads)" + restart},
+		{from: "admins:", to: "teams: [{name: t, budget: 1USD/day, workloads: [{name: w, owner: ada, claims: {repository_id: 1, event_name: push}}]}]\nadmins:", want: "(workloads)" + restart},
 		{from: provider, to: "", want: "(git.token, providers)" + restart},
 	} {
 		before := orPanic(load(t, provider))

@@ -137,14 +137,6 @@ func (f *File) validateWorkloads() error {
 				f.Require(!taken[w.Name], key+".name", "give each workload a different name"),
 				f.Require(w.Owner != "", key+".owner", "name the person who is responsible for this agent"))
 			taken[w.Name] = true
-			if invalid == nil && selector.Warning() != "" {
-				advice := "add a claim such as event_name: push"
-				if len(selector.Values("event_name")) > 1 {
-					advice = "remove pull_request_target from event_name"
-				}
-				warning := f.ErrorAt(key, "anyone who opens a pull request could start a matching job; %s", advice)
-				f.Warnings = append(f.Warnings, warning.Error())
-			}
 		}
 	}
 	return errors.Join(errs...)

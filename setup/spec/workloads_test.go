@@ -16,7 +16,7 @@ func TestListsOfClaimValues(t *testing.T) {
 		"[push]":                          `[{"event_name" "push"} {"repository_id" "017"}]`,
 		"*g":                              `[{"event_name" "g"} {"repository_id" "017"}]`,
 		"[issues, issue_comment, issues]": `[{"event_name" "issue_comment"} {"event_name" "issues"} {"repository_id" "017"}]`,
-		"[issues, pull_request_target]":   "remove pull_request_target from event_name",
+		"[issues, pull_request_target]":   `{"event_name" "pull_request_target"}`,
 		`[push, "${EVENT}"]`:              "is not expanded",
 		"[]":                              invalid,
 		"null":                            invalid,

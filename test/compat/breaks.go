@@ -35,6 +35,7 @@ var Breaks = []Break{
 	script(applyStrict, "strict_files.txt", "clear --yes --strict", "clear --yes"),
 	{Changelog: applyStrict, Test: "TestCommandsAndFlags", Report: "creto apply --strict: removed"},
 	script("A command changes only what it is given.", "import.txt", "latest --event-time\n! exec", "latest --event-time --remove rounding\n! exec"),
+	script("A GitHub binding must name its events", "workload.txt", "repository_id=1\n", "repository_id=1 --claim event_name=push\n"),
 	script(amountUnits, "amounts.txt", "exec creto quota set / spend 5\n", "exit 1 creto quota set / spend 5\n"),
 	script(amountUnits, "cost.txt", "cost_usd=140000000", "cost_usd=0.14USD"),
 	script(amountUnits, "meter.txt", "=1500 --dim model=a", "=1.5s --dim model=a"),

@@ -129,8 +129,5 @@ func bind(ctx context.Context, env *cmdenv.Env, w *signing.Actor, b *workload.Bi
 	if page[0].Problem != "" {
 		env.Infof("warning: %s", page[0].Problem)
 	}
-	if warning := b.Selector.Warning(); warning != "" {
-		env.Infof("warning: %s", warning)
-	}
 	return env.PrintObject(page[0])
 }

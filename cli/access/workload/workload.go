@@ -20,7 +20,7 @@ func NewWorkloadCmd(env *cmdenv.Env) *cobra.Command {
 	return cmdenv.Group("workload", "Let workloads exchange their JWTs for an agent's tokens",
 		`A binding lets a workload, such as a Kubernetes pod or a GitHub Actions job, exchange the JWT from its
 platform for a token of one agent. Such a token lasts at most an hour.`,
-		newBindCmd(env), newListCmd(env), newUnbindCmd(env))
+		newBindCmd(env), newListCmd(env), newStartersCmd(env), newUnbindCmd(env))
 }
 
 type bindingView struct {
