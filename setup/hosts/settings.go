@@ -55,6 +55,9 @@ func nodeSettings(f *spec.File, r *recovery.Data, i int, list []byte) (_ Setting
 	if j := slices.IndexFunc(f.OtherTenants, func(c datadir.OIDCConfig) bool { return c.Tenant == r.Tenant }); j >= 0 {
 		return nil, nil, f.ErrorAt(fmt.Sprintf("other_tenants[%d].tenant", j), "this is the file's own tenant, whose provider is sign_in")
 	}
+	if err := checkStricterDefaults(f, r); err != nil {
+		return nil, nil, err
+	}
 	s := Settings{}
 	sources = map[string]string{}
 	var errs []error
@@ -220,4 +223,14 @@ func (s Settings) Write(dir string) error {
 		return err
 	}
 	return files.RemoveUnused(dir)
+}
+
+// checkStricterDefaults asks for each setting that today's default would weaken in an older cluster.
+func checkStricterDefaults(f *spec.File, r *recovery.Data) error {
+	statesGrace := f.SignIn == nil || f.SignIn.OutageGrace != nil || len(f.Node.Console.OIDC) > 0 && f.Node.Console.OIDC[0].OutageGrace != 0
+	return errors.Join(
+		f.Require(r.OnlyRemoteBackups || statesGrace, "sign_in",
+			"add `outage_grace: 8h` to let logins outlast an outage of the provider, as in a new cluster, or `outage_grace: 0s` to end them as so far"),
+		f.Require(r.NewDefaults || f.Node.APIMinTLS != "", "node",
+			"add `api_min_tls: \"1.2\"` to accept TLS 1.2, as a new cluster does, or `api_min_tls: \"1.3\"` to refuse it as so far"))
 }

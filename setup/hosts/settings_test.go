@@ -175,7 +175,14 @@ func TestDefaultsOfAnOldCluster(t *testing.T) {
 sign_in: {issuer: "https://login.example.org", client_id: creto}`))
 	keys := orPanic(recovery.NewData(rand.Reader))
 	young := orPanic(settingsOf(f, keys, 0))
-	old := orPanic(settingsOf(f, &recovery.Data{Tenant: keys.Tenant}, 0)) // release 0.5 set no flags
+	released := &recovery.Data{Tenant: keys.Tenant} // release 0.5 set no flags
+	if _, err := settingsOf(f, released, 0); err == nil || !strings.Contains(err.Error(), "outage_grace: 0s") || !strings.Contains(err.Error(), "api_min_tls") {
+		t.Errorf("got %v, want a question about both defaults that would weaken the cluster", err)
+	}
+	f = orPanic(load(t, `providers: [{name: a, url: "https://api.groq.com/openai/v1"}]
+sign_in: {issuer: "https://login.example.org", client_id: creto, outage_grace: 8h}
+node: {api_min_tls: "1.2"}`))
+	old := orPanic(settingsOf(f, released, 0))
 	for _, name := range []string{datadir.ConfigFile, datadir.GatewayConfigFile} {
 		if got, want := string(old[name]), string(young[name]); got != want {
 			t.Errorf("%s: got\n%s\nwant that of a new cluster:\n%s", name, got, want)

@@ -38,7 +38,7 @@ type Data struct {
 	Restored bool `json:"restored,omitempty"`
 	// RestoredAfterRelease8 is set by a restore whose nodes have run no release that serves every feature level.
 	RestoredAfterRelease8 bool `json:"restored_after_release_8,omitempty"`
-	// NewDefaults is only preserved, because release 0.8 reads it after a rollback.
+	// NewDefaults is set if the cluster was created after release 0.5, and so has accepted TLS 1.2 by default.
 	NewDefaults bool `json:"new_defaults,omitempty"`
 	// OnlyRemoteBackups is set if the cluster was created after release 0.6, so that `backups` replaces the
 	// local backups. Its JSON name is that of an earlier meaning.
@@ -102,7 +102,7 @@ func NewData(random io.Reader) (*Data, error) {
 	authority, err2 := newKey(random, "authority", tenant)
 	gateway, err3 := newKey(random, "service", tenant)
 	return &Data{
-		Version: firstVersion, Tenant: tenant, Authority: authority, Gateway: gateway, OnlyRemoteBackups: true, ContinuousBackups: true,
+		Version: firstVersion, Tenant: tenant, Authority: authority, Gateway: gateway, NewDefaults: true, OnlyRemoteBackups: true, ContinuousBackups: true,
 	}, errors.Join(err1, err2, err3)
 }
 

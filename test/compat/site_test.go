@@ -49,6 +49,10 @@ func openSite(t *testing.T, release string, svids ...string) *site {
 	for _, name := range []string{"creto.yaml", "cluster/node1/node.yaml"} {
 		writeText(t, s.path(name), strings.ReplaceAll(readText(t, s.path(name)), s.vars["DIR"], s.files))
 	}
+	if s.level < 7 { // the upgrade steps of the changelog
+		edit{old: "oidc.secret}", new: "oidc.secret, outage_grace: 8h}"}.applyToFile(t, s.path("creto.yaml"))
+		edit{old: "\nnode:\n", new: "\nnode:\n  api_min_tls: \"1.2\"\n"}.applyToFile(t, s.path("creto.yaml"))
+	}
 	encodedCA := func() string {
 		return base64.StdEncoding.EncodeToString([]byte(readText(t, s.path("cluster/node1/ca/ca.pem"))))
 	}
