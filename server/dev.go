@@ -93,6 +93,7 @@ type Dev struct {
 	AuthorityKey *nhi.PrivateKey
 	ReadToken    string
 	TrustFile    string
+	NewTenant    bool // nobody has used the tenant yet, and the caller should send its settings
 
 	cfg       DevConfig
 	temporary bool
@@ -525,12 +526,16 @@ func (d *Dev) Close() error {
 	return err
 }
 
+// unusedTenantSize is the longest log that a start leaves if it ends before the tenant's last setting.
+const unusedTenantSize = 3
+
 // makeTenant makes the tenant "demo": ids, authority key and read token are on disk before they are on the log, so that an
 // interrupted start goes on where it was.
 func (d *Dev) makeTenant(ctx context.Context) error {
 	s := d.running()[0].server
-	have, registered, err := d.lookTenant(ctx, s)
-	if err != nil || registered {
+	have, size, err := d.lookTenant(ctx, s)
+	d.NewTenant = size <= unusedTenantSize
+	if err != nil || size > 0 {
 		return err
 	}
 	pk := d.AuthorityKey.Public()
@@ -555,24 +560,24 @@ func (d *Dev) makeTenant(ctx context.Context) error {
 }
 
 // lookTenant says how far an earlier start has come: nothing is asked of the log twice.
-func (d *Dev) lookTenant(ctx context.Context, s *Server) (have, registered bool, err error) {
+func (d *Dev) lookTenant(ctx context.Context, s *Server) (have bool, size uint64, err error) {
 	for {
 		err = s.tenantRead(ctx, d.Tenant[:], cretov1.Consistency_CONSISTENCY_LINEARIZABLE, func(_ *ledger.Snapshot, _ ledger.Tenant, info *cretov1.ReadInfo) error {
-			have, registered = true, info.GetTreeSize() > 0
+			have, size = true, info.GetTreeSize()
 			return nil
 		})
 		if err == nil {
-			return have, registered, nil
+			return have, size, nil
 		}
 		switch classify(err).Kind {
 		case KindNotFound:
-			return false, false, nil
+			return false, 0, nil
 		case KindUnavailable:
 			if err := ctxtime.Sleep(ctx, edge.RetryAfter); err != nil {
-				return false, false, err
+				return false, 0, err
 			}
 		default:
-			return false, false, err
+			return false, 0, err
 		}
 	}
 }

@@ -14,6 +14,8 @@ import (
 
 	"github.com/creto-systems/creto/access/agents"
 	"github.com/creto-systems/creto/access/authn/tokentext"
+	"github.com/creto-systems/creto/access/change"
+	"github.com/creto-systems/creto/access/tenants"
 	"github.com/creto-systems/creto/cli/cmdenv"
 	"github.com/creto-systems/creto/internal/ctxtime"
 	"github.com/creto-systems/creto/ledger"
@@ -125,6 +127,9 @@ func (d *demo) createTenant(ctx context.Context) (string, error) {
 		return "", err
 	}
 	if _, err := demoDo(ctx, p.authority, registry.KindRegister, registration); err != nil {
+		return "", err
+	}
+	if err := tenants.SetDefaults(ctx, change.SignedBy(p.authority)); err != nil {
 		return "", err
 	}
 	return fmt.Sprintf("created tenant %s and its authority, which registers humans and agents", shortID(p.tenant)), nil

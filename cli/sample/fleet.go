@@ -52,8 +52,6 @@ func (w *week) createTeams() {
 		w.do(fmt.Sprintf("budget set %s %dUSD/month%s", team.name, team.budget, options))
 		manager := w.id(w.do("identity create -q --type human --plain --name " + team.name + "-lead"))
 		w.do("identity create --type human --plain --name " + team.name + "-engineer")
-		w.do("role set " + team.name + "-lead member")
-		w.do("role set " + team.name + "-engineer member")
 		w.step(func() error {
 			body, err := (&kind.ManagersBody{Account: account, Managers: []nhi.ID{manager}}).Encode()
 			if err == nil {

@@ -44,12 +44,14 @@ func NewDevCmd(env *cmdenv.Env, run Runner) *cobra.Command {
 	o := devOptions{run: run}
 	c := &cobra.Command{
 		Use: "dev", Short: "Run three nodes on this machine, for development",
-		Long: `Run a three-node cluster in one process, on loopback, with one tenant and two humans:
-dev-owner and dev-approver. The web console signs them in without a password; dev-owner becomes a
-tenant admin at that point. With --upstream, the command also runs an inference gateway that passes
-every model in --prices to that server. With --sandbox, it also runs a gVisor sandbox node with the
-template "python", which uses this machine's Python read-only. That needs Linux, root and runsc;
-"creto sandbox doctor" checks them.
+		Long: `Run a three-node cluster in one process, on loopback, with one strict tenant and two humans:
+dev-owner and dev-approver. Both have the developer and approver roles. The web console signs them
+in without a password; dev-owner becomes a tenant admin at that point.
+
+With --upstream, the command also runs an inference gateway that passes every model in --prices to
+that server. With --sandbox, it also runs a gVisor sandbox node with the template "python", which
+uses this machine's Python read-only. That needs Linux, root and runsc; "creto sandbox doctor"
+checks them.
 
 --sample fills a new cluster with a week of work by four teams, up to the present. It needs no
 account or network: its gateway calls a mock provider. With --dir, later starts keep that week.
@@ -220,8 +222,11 @@ func dev(ctx context.Context, env *cmdenv.Env, o *devOptions) (err error) {
 		if err != nil {
 			return err
 		}
-		// A kept cluster must start even if its read token was revoked or its tenant erased.
-		if err := addDevHumans(ctx, d, r); err != nil {
+		if err := prepareDevTenant(ctx, d, r); err != nil {
+			if d.NewTenant {
+				return err
+			}
+			// A kept cluster must start even if its read token was revoked or its tenant erased.
 			env.Infof("warning: %v", err)
 		}
 		if book.Book != nil {

@@ -10,7 +10,6 @@ import (
 	"github.com/creto-systems/creto/cli/cmdenv"
 	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/internal/shellword"
-	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
@@ -66,7 +65,7 @@ func activateDevPrices(ctx context.Context, env *cmdenv.Env, d *server.Dev, r *s
 	if err != nil {
 		return err
 	}
-	authority, err := creto.NewAgent(creto.AgentConfig{Client: client, Signer: d.AuthorityKey, ID: d.Authority, Tenant: d.Tenant, LedgerID: d.LedgerID})
+	authority, err := devAuthority(client, d)
 	if err != nil {
 		return err
 	}
@@ -117,13 +116,9 @@ func activateDevPrices(ctx context.Context, env *cmdenv.Env, d *server.Dev, r *s
 
 // approveDevPrices gives dev-owner the billing role and has it approve a proposed book.
 func approveDevPrices(ctx context.Context, authority, owner *creto.Agent, ownerID nhi.ID, body *kind.BookBody) error {
-	grant, err := (&ledger.RoleSetBody{ID: ownerID, Roles: roles.SetOf(roles.Developer, roles.Approver, roles.Billing).Roles()}).Encode()
-	if err != nil {
+	if err := setDevRoles(ctx, authority, ownerID, devRoles|roles.SetOf(roles.Billing)); err != nil {
 		return err
 	}
-	if _, err := authority.Do(ctx, ledger.KindRoleSet, grant); err != nil {
-		return err
-	}
-	_, err = invoicing.SignBook(ctx, owner, kind.BookActivate, body)
+	_, err := invoicing.SignBook(ctx, owner, kind.BookActivate, body)
 	return err
 }

@@ -25,7 +25,7 @@ func deputyHint(w *Actor) string {
 	case registry.CodeCompromised.String():
 		return "this identity was reported as compromised; a tenant admin or the authority can resume it"
 	case registry.CodeTokenLife.String():
-		return "a tenant admin's read token must expire within a year; pass --ttl"
+		return "a tenant admin's read token must expire within a year; pass a shorter --ttl"
 	}
 	if w.last.rule != registry.CodeUnauthorized.String() || w.Key.Role != registry.Human.String() && w.Key.Role != registry.Service.String() {
 		return ""

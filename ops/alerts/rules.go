@@ -23,7 +23,6 @@ var unmailed = map[string]string{
 	"sandboxes":   "The person who starts a sandbox is told",
 	"channels":    "Requests still wait in the console and escalate",
 	"restore":     "It is on the checklist of the restore",
-	"policy":      "It is advice on the configuration, and stops no work",
 	"roles":       "It is advice on the configuration, and stops no work",
 	"scim":        "It is advice on the configuration, and stops no work",
 	"supervision": "It is advice on the configuration, and stops no work",

@@ -66,9 +66,10 @@ func of(kinds ...string) func(*event) bool {
 func say(text, repeat string) rule { return rule{text: text, repeat: repeat} }
 
 const (
-	statusFlags = "[ --reason {reason}][ --compromised-since {compromised_since}]"
-	resend      = "have the identity provider send it again"
-	inviteAgain = "invite them again with creto approver invite, because an earlier link or account can work again"
+	statusFlags  = "[ --reason {reason}][ --compromised-since {compromised_since}]"
+	grantInstead = "grant the roles that are needed with creto role set"
+	resend       = "have the identity provider send it again"
+	inviteAgain  = "invite them again with creto approver invite, because an earlier link or account can work again"
 )
 
 var (
@@ -115,10 +116,10 @@ var rules = map[string]func(*event) rule{
 	ledger.KindHoldSet: legalHold, ledger.KindHoldRelease: legalHold,
 	ledger.KindTenantStrict: toggle("strict", with("strict"),
 		say("Turned strict mode on", "creto tenant set --strict"),
-		say("Turned strict mode off", "creto tenant set --strict=false")),
+		say("Turned strict mode off", grantInstead)),
 	ledger.KindTenantMemberDefault: toggle("member default", with("enabled"),
-		say("Made member the default role", "creto tenant set --member-default"),
-		say("Turned the member default off", "creto tenant set --member-default=false")),
+		say("Made member the default role", "creto tenant set --strict"),
+		say("Turned the member default off", grantInstead)),
 	ledger.KindTenantTwoAdmins: toggle("two admins", with("enabled"),
 		say("Turned the rule of two admins on", "creto setup, with two_admins: true"),
 		say("Turned the rule of two admins off", "creto setup, with two_admins: false")),

@@ -4,6 +4,8 @@ import (
 	"context"
 	"slices"
 
+	"github.com/creto-systems/creto/access/change"
+	"github.com/creto-systems/creto/access/tenants"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi/authz/roles"
@@ -23,20 +25,10 @@ func (t *settingsPlanner) planSettings(context.Context) ([]*planItem, error) {
 			if outcome, _ := creto.Outcome(err); err != nil && outcome != verify.OutcomeNotFound {
 				return err
 			}
-			for _, e := range []struct {
-				kind string
-				body interface{ Encode() ([]byte, error) }
-			}{
-				{ledger.KindRetentionSet, t.File.Periods().Body()},
-				{ledger.KindTenantMemberDefault, &ledger.TenantMemberDefaultBody{Enabled: true}},
-				{ledger.KindTenantStrict, &ledger.TenantStrictBody{Strict: true}},
-				{ledger.KindTenantDelegate, &ledger.TenantDelegateBody{Delegated: true}},
-			} {
-				if err := t.submit(ctx, e.kind, e.body); err != nil {
-					return err
-				}
+			if err := t.submit(ctx, ledger.KindRetentionSet, t.File.Periods().Body()); err != nil {
+				return err
 			}
-			return nil
+			return tenants.SetDefaults(ctx, change.SignedBy(t.authority))
 		}, "make the tenant strict, let its admins manage it, and set this retention: %s", t.File.Periods())
 	}
 	return []*planItem{item}, nil

@@ -72,7 +72,7 @@ func TestRestoreStopsAgentsAndAsksAgain(t *testing.T) {
 	id := func(command string) string { return strings.Fields(run(command + " -q"))[0] }
 	operator := func() string { return " --cert " + c.Init.AdminSVID.Cert + " --key " + c.Init.AdminSVID.Key }
 
-	tenant := id("tenant create --strict --plain --name Acme --dir acme --as " + c.Init.AdminKey + operator())
+	tenant := id("tenant create --plain --name Acme --dir acme --as " + c.Init.AdminKey + operator())
 	t.Setenv("CRETO_TENANT", tenant)
 	t.Setenv("CRETO_TOKEN_FILE", "acme/read-token")
 	t.Setenv("CRETO_AUTHORITY", "acme/authority.key")

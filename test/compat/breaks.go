@@ -36,6 +36,25 @@ var Breaks = []Break{
 	{Changelog: applyStrict, Test: "TestCommandsAndFlags", Report: "creto apply --strict: removed"},
 	script("A command changes only what it is given.", "import.txt", "latest --event-time\n! exec", "latest --event-time --remove rounding\n! exec"),
 	script("A GitHub binding must name its events", "workload.txt", "repository_id=1\n", "repository_id=1 --claim event_name=push\n"),
+	script(newTenants, "expiry.txt", "1416h\nexit 1 creto doctor", "1416h\nexec creto doctor"),
+	script(newTenants, "strict.txt", "exec creto usage add tokens=1 --as eve.key", "exit 2 creto usage add tokens=1 --as eve.key"),
+	script(createFlags, "registrar.txt", "create --strict ", "create "),
+	script(createFlags, "strict.txt", "--strict --strict-time=false --member-default", "--strict-time=false"),
+	script(createFlags, "strict.txt", "create --strict --dir", "create --dir"),
+	{Changelog: createFlags, Test: "TestCommandsAndFlags", Report: "creto tenant create --strict: removed"},
+	{Changelog: createFlags, Test: "TestCommandsAndFlags", Report: "creto tenant create --member-default: removed"},
+	{
+		Changelog: "`--strict-time` is now on",
+		Test:      "TestCommandsAndFlags",
+		Report:    "creto tenant create --strict-time: got {Shorthand: Type: Default:true}, want {Shorthand: Type: Default:}",
+	},
+	script(setStrict, "strict.txt", "--strict=false --as", "--strict --as"),
+	script(setStrict, "strict.txt", "exec creto tenant set --strict=false\nexec", "exit 1 creto tenant set --strict=false\nexit 2"),
+	script(setStrict, "strict.txt", "exec creto tenant set --member-default", "exec creto tenant set --strict"),
+	{Changelog: setStrict, Test: "TestCommandsAndFlags", Report: "creto tenant set --member-default: removed"},
+	script(tokensExpire, "registrar.txt", "auditor --out auditor-token", "auditor --ttl 9000h --out auditor-token"),
+	script(tokensExpire, "tenant.txt", "--out second-token", "--role auditor --out second-token"),
+	script(tokensExpire, "tokenexpiry.txt", "--out reader", "--role auditor --out reader"),
 	script(amountUnits, "amounts.txt", "exec creto quota set / spend 5\n", "exit 1 creto quota set / spend 5\n"),
 	script(amountUnits, "cost.txt", "cost_usd=140000000", "cost_usd=0.14USD"),
 	script(amountUnits, "meter.txt", "=1500 --dim model=a", "=1.5s --dim model=a"),
@@ -216,6 +235,11 @@ const (
 	undecidable = "`policy replay` with undecidable calls"
 	chosenTrust = "Verification needs a trust file that you chose."
 	cachePrices = "A model without a family needs its cache prices"
+
+	newTenants   = "New tenants are strict"
+	createFlags  = "`tenant create` has no `--strict` or `--member-default`"
+	setStrict    = "`tenant set --strict` also makes `member` the default role, and cannot be turned off"
+	tokensExpire = "Every new token expires"
 )
 
 // script returns the break of a released script.

@@ -158,7 +158,7 @@ func (p *firstPath) configure(t *testing.T, smtp string) (invitation string) {
 		"CRETO_ADDR": strings.Join(p.Addrs(), ","), "CRETO_CA": p.Init.AdminSVID.Bundle, "CRETO_KEY_DIR": p.path("keys"),
 		"CRETO_API_URL": "http://" + strings.Join(p.api, ",http://"), "CRETO_TIMEOUT": "2m",
 	}
-	p.vars["CRETO_TENANT"] = p.creto(t, p.asAdmin("tenant", "create", "--dir", p.dir, "--plain", "-q")...)
+	p.vars["CRETO_TENANT"] = p.creto(t, p.asAdmin("tenant", "create", "--strict-time=false", "--dir", p.dir, "--plain", "-q")...)
 	authority := p.path("authority.key")
 	p.vars["CRETO_TOKEN_FILE"], p.vars["CRETO_AUTHORITY"] = p.path("read-token"), authority
 	p.creto(t, "identity", "create", "--type", "human", "--name", "ada", "--out", p.path("ada.key"), "--plain", "--as", authority)

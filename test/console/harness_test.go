@@ -85,6 +85,7 @@ func (d *devCluster) seed(t *testing.T) {
 	d.vars["AGENT_TOKEN"] = d.creto(t, "agent", "env", "billing-agent", "--api", "-q")
 	d.creto(t, "approver", "set", "dev-approver", "--group", "finance")
 	d.creto(t, "approver", "invite", "dev-reviewer")
+	d.creto(t, "role", "set", "dev-reviewer", "developer", "approver")
 	d.creto(t, "policy", "publish", "--as", d.vars["CRETO_AUTHORITY"], "--soft", "testdata/soft.cedar", "--chains", "testdata/chains.yaml")
 }
 

@@ -66,7 +66,7 @@ func TestOversight40ConsoleHidesOtherTenants(t *testing.T) {
 	lane.System(t)
 	client, page, ballot := reviewerAndRequest(t)
 	d := dev(t)
-	other := d.creto(t, "tenant", "create", "--as", d.vars["CRETO_ADMIN"], "--dir", t.TempDir(), "--plain", "-q")
+	other := d.creto(t, "tenant", "create", "--strict-time=false", "--as", d.vars["CRETO_ADMIN"], "--dir", t.TempDir(), "--plain", "-q")
 	foreign := strings.Replace(page, d.vars["CRETO_TENANT"], other, 1)
 	_, missing := send(t, client, "GET", page+"000000", "")
 	clock := regexp.MustCompile(`data-now="\d+"`)

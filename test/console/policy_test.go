@@ -29,8 +29,6 @@ func startWithUnresolvedCalls(t *testing.T) *devCluster {
 	check(t, os.WriteFile(prices, provider.PriceList(), 0o600))
 	d := startReports(t, "--upstream", upstream.URL, "--prices", prices)
 	d.seed(t)
-	d.creto(t, "tenant", "set", "--strict")
-	d.creto(t, "tenant", "set", "--delegated-admin")
 	d.creto(t, "role", "set", "dev-approver", "tenant-admin", "approver")
 	d.creto(t, "role", "set", "dev-reviewer", "member")
 	d.creto(t, "agent", "create", "bot", "--budget", "50USD/day")

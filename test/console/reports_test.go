@@ -46,7 +46,7 @@ func seedReports(t *testing.T, d *devCluster) {
 			d.creto(t, strings.Fields(command)...)
 		}
 	}
-	do("role set dev-owner billing developer approver --remove tenant-admin", "role set dev-approver billing",
+	do("role set dev-owner --none", "role set dev-owner billing developer approver", "role set dev-approver billing",
 		"price publish testdata/prices.yaml --as dev-owner", "price approve testdata/prices.yaml --as dev-approver",
 		"dev clock advance next-month", "customer create --name Acme --currency USD",
 		"agent create planner --account Acme --budget 900USD/total", "agent create coder --parent planner",

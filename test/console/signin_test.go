@@ -71,7 +71,7 @@ func TestSingleSignOn(t *testing.T) {
 		return stop
 	}
 	stop := serve(datadir.ConsoleConfig{})
-	tenant, err := nhi.ParseID(d.creto(t, "tenant", "create", "--dir", tenantDir, "--plain", "--as", admin+"/admin.key", "-q"))
+	tenant, err := nhi.ParseID(d.creto(t, "tenant", "create", "--strict-time=false", "--dir", tenantDir, "--plain", "--as", admin+"/admin.key", "-q"))
 	check(t, err)
 	stop()
 

@@ -16,7 +16,7 @@ func startStrictTenant(t *testing.T) *firstPath {
 		"CRETO_API_URL": "http://" + strings.Join(p.api, ",http://"), "CRETO_CONSOLE_URL": p.url + "/console/", "CRETO_TIMEOUT": "2m",
 	}
 	// With strict time, a busy machine can refuse calls.
-	p.vars["CRETO_TENANT"] = p.creto(t, p.asAdmin("tenant", "create", "--strict", "--strict-time=false", "--dir", p.dir, "--plain", "-q")...)
+	p.vars["CRETO_TENANT"] = p.creto(t, p.asAdmin("tenant", "create", "--strict-time=false", "--dir", p.dir, "--plain", "-q")...)
 	p.vars["CRETO_TOKEN_FILE"], p.vars["CRETO_AUTHORITY"] = p.path("read-token"), p.path("authority.key")
 	p.creto(t, "approver", "invite", "maria")
 	p.creto(t, "role", "set", "maria", "tenant-admin")

@@ -17,6 +17,7 @@ import (
 
 	"github.com/creto-systems/creto/meter/kind"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	creto "github.com/creto-systems/creto/sdk/go"
 	"github.com/creto-systems/creto/server/datadir"
 	"github.com/creto-systems/creto/test/cluster"
 	"github.com/creto-systems/creto/test/fakes/provider"
@@ -169,6 +170,13 @@ func startArchivedMonth(t *testing.T) *archivedMonth {
 			}
 		}
 	})
+	// The test can move the clock beyond the expiry of the tenant's first token.
+	m.creto("token create --role tenant-admin --ttl 8760h --out year.token")
+	must(t, os.Rename(m.path("year.token"), m.path("tenant/read-token")))
+	must(t, m.client.Close())
+	var err error
+	m.client, err = creto.Dial(t.Context(), creto.Options{Addrs: m.cluster.Addrs(), CA: m.cluster.Init.AdminSVID.Bundle, Token: m.readToken()})
+	must(t, err)
 	now := time.Now().UTC().AddDate(0, 0, 2)
 	m.start = time.Date(now.Year(), now.Month()+1, 1, 0, 0, 0, 0, time.UTC)
 	m.advanceTo(m.start.Add(-time.Hour))

@@ -81,7 +81,7 @@ func startTenantWith(t *testing.T, o cluster.Options) *tenant {
 		"HOME=" + n.dir, "CRETO_KEY_DIR=" + n.path("keys"), "CRETO_TIMEOUT=" + patience.String(), "CRETO_CA=" + admin.Bundle,
 		"CRETO_ADDR=" + strings.Join(n.cluster.Addrs(), ","), "CRETO_CERT=" + admin.Cert, "CRETO_KEY=" + admin.Key,
 	}
-	id := n.run(t, "tenant", "create", "--strict", "--strict-time=false", "--dir", "tenant", "--plain", "--as", n.cluster.Init.AdminKey, "-q")
+	id := n.run(t, "tenant", "create", "--strict-time=false", "--dir", "tenant", "--plain", "--as", n.cluster.Init.AdminKey, "-q")
 	n.id, err = nhi.ParseID(id)
 	must(t, err)
 	n.env = append(n.env, "CRETO_TENANT="+id, "CRETO_TOKEN_FILE=tenant/read-token", "CRETO_AUTHORITY=tenant/authority.key")

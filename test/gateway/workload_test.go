@@ -36,7 +36,7 @@ func startTrustingNode(t *testing.T, k *kube.Server) (*tenant, string) {
 		"HOME=" + n.dir, "CRETO_KEY_DIR=" + n.path("keys"), "CRETO_TIMEOUT=" + patience.String(), "CRETO_CA=" + admin.Bundle,
 		"CRETO_ADDR=" + n.cluster.Addrs()[0], "CRETO_CERT=" + admin.Cert, "CRETO_KEY=" + admin.Key,
 	}
-	id := n.run(t, "tenant", "create", "--strict", "--strict-time=false", "--dir", "tenant", "--plain", "--as", n.cluster.Init.AdminKey, "-q")
+	id := n.run(t, "tenant", "create", "--strict-time=false", "--dir", "tenant", "--plain", "--as", n.cluster.Init.AdminKey, "-q")
 	must(t, n.id.UnmarshalText([]byte(id)))
 	n.env = append(n.env, "CRETO_TENANT="+id, "CRETO_TOKEN_FILE=tenant/read-token", "CRETO_AUTHORITY=tenant/authority.key")
 	n.run(t, "identity", "create", "--type", "human", "--name", "owner", "--plain")

@@ -68,7 +68,7 @@ func startProcesses(t *testing.T, bin string, s shell) shell {
 
 	svid, tenantDir := c.Init.AdminSVID, filepath.Join(dir, "tenant")
 	s = s.with("CRETO_ADDR="+strings.Join(c.Addrs(), ","), "CRETO_CA="+svid.Bundle, "CRETO_KEY_DIR="+filepath.Join(dir, "keys"))
-	tenant := s.run(t, bin, "tenant", "create", "--name", "test", "--dir", tenantDir, "--plain", "-q",
+	tenant := s.run(t, bin, "tenant", "create", "--strict-time=false", "--name", "test", "--dir", tenantDir, "--plain", "-q",
 		"--as", c.Init.AdminKey, "--cert", svid.Cert, "--key", svid.Key)
 	s = s.with("CRETO_TENANT="+strings.TrimSpace(tenant), "CRETO_OWNER=owner",
 		"CRETO_AUTHORITY="+filepath.Join(tenantDir, "authority.key"), "CRETO_TOKEN_FILE="+filepath.Join(tenantDir, "read-token"))

@@ -29,20 +29,16 @@ func NewTenantCmd(env *cmdenv.Env) *cobra.Command {
 		Long: `Create a tenant with its identity authority and first read token. Sign as an admin (--as).
 
 The command writes authority.key and read-token to --dir before it creates the tenant. If it is
-interrupted, repeat it with --resume. The read token can read the whole tenant.
+interrupted, repeat it with --resume. The read token can read the whole tenant for 90 days.
 
-With --strict, agents and services read only their own data by default, and tenant admins can sign
-in place of the authority; see "creto tenant set".
---strict implies --strict-time unless you pass --strict-time=false.
+The tenant is strict: people, agents and services read only their own data until they get a role.
+Tenant admins can sign in place of the authority; see "creto tenant set".
 
 Quota periods use the time zone rules in the system log. If the log has none for --zone, the
 command uploads this machine's rules.`,
-		Example: "  creto tenant create --strict --as admin/admin.key --dir acme --name 'Acme GmbH' --zone Europe/Berlin",
+		Example: "  creto tenant create --as admin/admin.key --dir acme --name 'Acme GmbH' --zone Europe/Berlin",
 		Args:    cmdenv.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			if !c.Flags().Changed("strict-time") {
-				o.strictTime = o.strict
-			}
 			return tenantCreate(c.Context(), env, o)
 		},
 	}
@@ -50,9 +46,7 @@ command uploads this machine's rules.`,
 	f.StringVar(&o.name, "name", "", "tenant name, stored as erasable data")
 	f.StringVar(&o.dir, "dir", ".", "directory for authority.key and read-token")
 	f.StringVar(&o.zone, "zone", "UTC", "IANA time zone for quota and billing periods")
-	f.BoolVar(&o.strict, "strict", false, "use least-privilege defaults; implies --strict-time")
-	f.BoolVar(&o.strictTime, "strict-time", false, "refuse billable requests while time is not certified; cannot be changed later")
-	f.BoolVar(&o.memberDefault, "member-default", false, "make member the default role of people")
+	f.BoolVar(&o.strictTime, "strict-time", true, "refuse billable requests while time is not certified; cannot be changed later")
 	f.BoolVar(&o.plain, "plain", false, "store the authority key without a passphrase")
 	f.BoolVar(&o.resume, "resume", false, "finish an interrupted attempt with the files in --dir")
 	cmdenv.SuiteFlag(create, &o.suite)

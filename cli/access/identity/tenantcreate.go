@@ -12,7 +12,9 @@ import (
 	"strings"
 
 	"github.com/creto-systems/creto/access/authn/tokentext"
+	"github.com/creto-systems/creto/access/change"
 	"github.com/creto-systems/creto/access/suites"
+	"github.com/creto-systems/creto/access/tenants"
 	"github.com/creto-systems/creto/cli/cmdenv"
 	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/cli/signing"
@@ -30,11 +32,10 @@ import (
 )
 
 type tenantOptions struct {
-	name, dir, zone    string
-	strict, strictTime bool
-	memberDefault      bool
-	plain, resume      bool
-	suite              nhi.Suite
+	name, dir, zone string
+	strictTime      bool
+	plain, resume   bool
+	suite           nhi.Suite
 }
 
 // founding is what a tenant begins with: its authority's key and its first read token, both in files.
@@ -186,18 +187,25 @@ func (f *founding) create(ctx context.Context, env *cmdenv.Env, w *signing.Actor
 	if _, err := auth.Do(ctx, registry.KindRegister, raw, cmdenv.NameAddendum(o.name)...); err != nil && !(o.resume && registeredAlready(err)) {
 		return nil, fmt.Errorf("tenant %s exists, but its authority could not register itself: %w", tenant, err)
 	}
-	if o.memberDefault {
-		if err := makeMemberDefault(ctx, auth); err != nil {
-			return v, err
-		}
+	if err := f.limitReadToken(ctx, w.Client, change.SignedBy(auth)); err != nil {
+		return nil, fmt.Errorf("tenant %s exists, but its read token is not ready: %w", tenant, err)
 	}
-	if o.strict {
-		if err := makeStrict(ctx, auth); err != nil {
-			return v, err
-		}
-		return v, delegateAdmin(ctx, auth)
+	return v, tenants.SetDefaults(ctx, change.SignedBy(auth))
+}
+
+// limitReadToken registers the first read token again with an expiry, which a tenant's creation cannot
+// state. A strict tenant is past this step, and would refuse a token without roles.
+func (f *founding) limitReadToken(ctx context.Context, client *creto.Client, authority change.Submitter) error {
+	t, err := cretov1.NewIdentityServiceClient(client).GetTenant(ctx, &cretov1.GetTenantRequest{Tenant: f.authority.Tenant[:]})
+	if err != nil || t.GetStrict() {
+		return err
 	}
-	return v, nil
+	err = change.Submit(ctx, authority, ledger.KindReadTokenRemove, nhi.ID{}, &ledger.ReadTokenBody{Token: f.token})
+	if outcome, _ := creto.Outcome(err); err != nil && outcome != verify.OutcomeNotFound {
+		return err
+	}
+	expires := t.GetRead().GetTimeNs() + int64(defaultTokenLife)
+	return change.Submit(ctx, authority, ledger.KindReadTokenAdd, nhi.ID{}, &ledger.ReadTokenBody{Token: f.token, Expires: expires})
 }
 
 // thereAlready reports whether an event was refused because what it makes exists.
@@ -220,11 +228,8 @@ func (f *founding) unfinished(err error, o tenantOptions) error {
 	if o.zone != "UTC" {
 		next += " --zone " + shellword.Quote(o.zone)
 	}
-	if o.strict {
-		next += " --strict"
-	}
-	if o.strictTime != o.strict {
-		next += fmt.Sprintf(" --strict-time=%t", o.strictTime)
+	if !o.strictTime {
+		next += " --strict-time=false"
 	}
 	next += "`"
 	if f.made || o.resume {

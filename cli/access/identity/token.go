@@ -32,7 +32,7 @@ import (
 	creto "github.com/creto-systems/creto/sdk/go"
 )
 
-// defaultTokenLife is how long a token speaks for an agent, if nothing else was said.
+// defaultTokenLife is the lifetime of a token without --ttl.
 const defaultTokenLife = 90 * 24 * time.Hour
 
 const storedTokenNote = "The token is stored in %s. It works only after the second admin has confirmed."
@@ -85,7 +85,7 @@ func newTokenCreateCmd(env *cmdenv.Env) *cobra.Command {
 	c := &cobra.Command{
 		Use: "create", Short: "Create an agent token, a read token or an admin's connection token",
 		Long: `Create a bearer token and write it to --out. The ledger stores only its SHA-256 hash.
-The flags select one of three types.
+Every token expires. The flags select one of three types.
 
 Agent token (--agent)
   Lets an agent or service record usage without a signing key. An agent also needs a delegation
@@ -105,9 +105,8 @@ Connection token (--identity)
   Connects a registrar or tenant admin with that role, while the identity is active and has the
   role. Changes still need the identity's key, which can also create and rotate this token.
 
-Read token (neither flag)
-  Reads the tenant's log, and submits events that others signed. Limit it with --role (see
-  "creto role show"). A strict tenant requires --role.
+Read token (--role)
+  Belongs to no identity, and makes the calls that its roles allow (see "creto role show").
 
 Sign the request (--as) as the tenant's authority, a tenant admin or a registrar. A registrar
 cannot create read tokens. Only the authority can allow an administrative action.`,
@@ -120,8 +119,8 @@ cannot create read tokens. Only the authority can allow an administrative action
 			if o.out == "" {
 				return exit.UsageError(errors.New("--out is required"), "pass --out FILE to store the token")
 			}
-			if o.ttl < 0 {
-				return exit.UsageError(fmt.Errorf("--ttl %s is negative", o.ttl))
+			if o.ttl <= 0 && c.Flags().Changed("ttl") {
+				return exit.UsageError(fmt.Errorf("--ttl %s is not positive", o.ttl), "every token expires; omit --ttl for 90 days")
 			}
 			if o.identity != "" {
 				return createConnectionToken(c.Context(), env, o.identity, o.out, o.ttl)
@@ -133,7 +132,10 @@ cannot create read tokens. Only the authority can allow an administrative action
 				if o.under != "" || o.account != "" || len(o.kinds) > 0 {
 					return exit.UsageError(errors.New("--under, --account and --kind require --agent"), "pass --agent NAME to create an agent token")
 				}
-				return createReadToken(c.Context(), env, o.out, o.held, o.ttl)
+				if len(o.held) == 0 {
+					return exit.UsageError(errors.New("a token needs a role or an identity"), "pass --role ROLE, such as auditor or billing, --agent NAME or --identity NAME")
+				}
+				return createReadToken(c.Context(), env, o.out, o.held, cmp.Or(o.ttl, defaultTokenLife))
 			}
 			if len(o.held) > 0 {
 				return exit.UsageError(errors.New("--role applies only to read tokens and cannot be combined with --agent"))
@@ -186,8 +188,8 @@ cannot create read tokens. Only the authority can allow an administrative action
 	f.StringVar(&o.account, "account", "", "restrict the token to this account (default: each event names its account)")
 	f.StringSliceVar(&o.kinds, "kind", nil, "allowed event kind; repeatable (default: usage and usage.external; with --account or --under, usage)")
 	cmdenv.DataClassFlag(c, &o.dataClass)
-	f.StringSliceVar(&o.held, "role", nil, "role of a read token; repeatable (default: full read access)")
-	f.DurationVar(&o.ttl, "ttl", 0, "lifetime (default: 90 days, or unlimited for a read token)")
+	f.StringSliceVar(&o.held, "role", nil, "role of a read token; repeatable")
+	f.DurationVar(&o.ttl, "ttl", 0, "lifetime (default: 90 days)")
 	f.StringVar(&o.identity, "identity", "", "registrar or tenant admin who connects with the token (name or ID)")
 	for _, other := range []string{"agent", "under", "account", "kind", "data-class", "role"} {
 		c.MarkFlagsMutuallyExclusive("identity", other)
@@ -224,9 +226,7 @@ func createReadToken(ctx context.Context, env *cmdenv.Env, out string, held []st
 	}
 	b := &ledger.ReadTokenBody{Token: digest, Roles: tokenRoles}
 	return signing.Act(ctx, env, signing.ByAuthority, func(ctx context.Context, w *signing.Actor) error {
-		if ttl > 0 {
-			b.Expires = tokenClock(ctx, w).Add(ttl).UnixNano()
-		}
+		b.Expires = tokenClock(ctx, w).Add(ttl).UnixNano()
 		body, err := b.Encode()
 		if err != nil {
 			return exit.UsageError(err)

@@ -203,12 +203,11 @@ func checkTenant(parent context.Context, env *cmdenv.Env, report *doctor.Report,
 		// A node has answered, and these checks take longer in a large tenant.
 		ctx, cancel := context.WithTimeout(parent, env.Settings.Timeout)
 		defer cancel()
-		report.CheckPublishing(doctor.SurveyPublishing(ctx, cl, env.Settings.Tenant))
 		report.CheckSupervision(doctor.SurveySupervision(ctx, cl, env.Settings.Tenant))
 		report.CheckHooks(doctor.SurveyGaps(ctx, cl, env.Settings.Tenant))
 		report.CheckOverlaps(doctor.SurveyOverlaps(ctx, cl, env.Settings.Tenant))
 		report.CheckStarters(doctor.SurveyWorkloads(ctx, cl, env.Settings.Tenant))
-		report.CheckSpenders(doctor.SurveySpenders(ctx, cl, env.Settings.Tenant))
+		report.CheckRoles(doctor.SurveySettings(ctx, cl, env.Settings.Tenant))
 		report.CheckNotifications(doctor.SurveyNotifications(ctx, cl, env.Settings.Tenant))
 		report.CheckRestore(doctor.SurveyRestore(ctx, cl, env.Settings.Tenant))
 	}

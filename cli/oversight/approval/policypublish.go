@@ -46,7 +46,7 @@ somebody else publishes at the same time.
 
 ` + policyHelp +
 			"\n\nSign as the tenant authority (--as), or as a human whom the current policy allows to publish.\n" +
-			"In a strict tenant, that human also needs the tenant-admin role, or a permit that names\npolicy.publish.",
+			"That human also needs the tenant-admin role, or a permit that names\npolicy.publish.",
 		Example: `  creto policy publish --dir policy
   creto policy publish --soft soft.cedar --chains chains.yaml --remove payments-over-100
   # soft.cedar: payments above 500 euros wait for the chain "payments"

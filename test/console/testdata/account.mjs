@@ -9,6 +9,7 @@ await browse(async (newPage) => {
   const see = (text) => page.getByText(text).first().waitFor();
 
   const link = creto("approver", "invite", "ada", "--email", "ada@example.org", "--group", "legal", "-q");
+  creto("role", "set", "ada", "approver"); // a member cannot list substitutes
   const secret = link.split(".").at(-1);
   const leaks = [];
   page.on("request", (sent) => {

@@ -28,7 +28,6 @@ async function fill(page, fields) {
   for (const [label, value] of Object.entries(fields)) await page.getByLabel(label, { exact: true }).fill(value);
 }
 
-creto("tenant", "set", "--delegated-admin");
 creto("account", "create", "--name", "support", "--type", "team");
 creto("budget", "set", "support", "500USD/month");
 creto("approver", "invite", "erin");

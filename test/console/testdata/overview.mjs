@@ -7,7 +7,6 @@ import { browse, checkPage, creto, enroll, url } from "./harness.mjs";
 
 await browse(async (newPage) => {
   const page = await newPage();
-  creto("tenant", "set", "--delegated-admin");
   creto("approver", "invite", "ada");
   creto("role", "set", "ada", "tenant-admin");
   await enroll(page, "ada", "overview");

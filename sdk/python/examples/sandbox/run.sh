@@ -62,7 +62,6 @@ cluster=$!
 await $cluster test -s ready.json
 eval "$(creto env --ready ready.json)"
 cp "$CRETO_TRUST" trust.txt
-creto tenant set --strict
 creto policy publish --hard "$example/policy.cedar"
 creto agent create bot --budget 5USD/day -q
 

@@ -150,7 +150,7 @@ def test_tls_cluster_survives_a_killed_node(tmp_path, creto_cluster):
             assert time.monotonic() < deadline
             time.sleep(0.2)
         tenant = run(
-            "tenant create --strict --strict-time=false --name t --dir t --plain --as c/admin/admin.key -q"
+            "tenant create --strict-time=false --name t --dir t --plain --as c/admin/admin.key -q"
         ).strip()
         env |= {
             "CRETO_TENANT": tenant,

@@ -94,7 +94,7 @@ CretoNodeBehind() {
 	local loads=()
 	for i in {1..8}; do
 		(
-			creto tenant create --dir "$admin/tenant$i" --plain -o json >"$admin/tenant$i.json"
+			creto tenant create --strict-time=false --dir "$admin/tenant$i" --plain -o json >"$admin/tenant$i.json"
 			CRETO_TENANT=$(python3 -c 'import json,sys; print(json.load(sys.stdin)["tenant"])' <"$admin/tenant$i.json")
 			CRETO_AUTHORITY=$admin/tenant$i/authority.key CRETO_TOKEN_FILE=$admin/tenant$i/read-token
 			exec creto load --events 1600 --single --per-call 1 --concurrency 1 --agents 1 --leader >/dev/null 2>&1

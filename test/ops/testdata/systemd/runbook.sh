@@ -44,9 +44,13 @@ watch() { # a Prometheus that knows nothing yet
 }
 up3() { [[ $(promtool query instant http://127.0.0.1:9090 'sum(up{job="creto"})') == *"=> 3 "* ]]; }
 tenant() {
-	creto tenant create --dir "$admin/tenant" --plain -o json >"$admin/tenant.json" 2>/dev/null
+	creto tenant create --strict-time=false --dir "$admin/tenant" --plain -o json >"$admin/tenant.json" 2>/dev/null
 	CRETO_TENANT=$(python3 -c 'import json,sys; print(json.load(sys.stdin)["tenant"])' <"$admin/tenant.json")
 	export CRETO_TENANT CRETO_AUTHORITY=$admin/tenant/authority.key CRETO_TOKEN_FILE=$admin/tenant/read-token
+	# Drills move the clock beyond the first token's expiry.
+	creto token create --role tenant-admin --ttl 87600h --out "$admin/tenant/drill-token" >/dev/null
+	creto token revoke "$CRETO_TOKEN_FILE" >/dev/null
+	mv "$admin/tenant/drill-token" "$CRETO_TOKEN_FILE"
 	creto ledger trust --out "$admin/trust.txt" >/dev/null 2>&1
 	creto identity create --type service --out "$admin/service.key" --plain -o json >"$admin/service.json"
 	service=$(python3 -c 'import json,sys; print(json.load(sys.stdin)["id"])' <"$admin/service.json")
