@@ -108,7 +108,7 @@ func suppliedData(t *testing.T, c *company) {
 	fix := "--group-by \"email\" to `creto meter define prints`"
 	wantText(t, admin.try(t, "meter", "query", "prints", "--group-by", "email").stderr, fix)
 	wantText(t, admin.try(t, "meter", "query", "prints", "--filter", "email=nobody").stderr, fix)
-	wantText(t, admin.creto(t, "usage", "cost", "--book", "printing", "--group-by", "email"), "(not declared)", fix)
+	admin.wantFailure(t, 9, "usage cost --book printing --group-by email", "(not declared)", fix)
 
 	// A retry counts once, also after the declarations have changed.
 	admin.change(t, "meter define prints --unit print --kind print --aggregation count --group-by site --group-by email")
