@@ -91,9 +91,8 @@ func TestGoApprovals(t *testing.T) {
 		t.Errorf("replay of an edit: got %v, want %s", err, kind.ReasonAlreadyClaimed)
 	}
 
-	// With Once, an allowed action runs once unless it failed, and asking about it changes nothing.
+	// An allowed action runs once for its key, also if it failed, and asking about it changes nothing.
 	allowed, runs := pay("allowed", 5), 0
-	allowed.Once = true
 	allowed.Parameters = map[string]any{"amount": 5, "a b": []any{nil, 0.5}, "text": strings.Repeat("x", 1_000_000)}
 	flaky := func(context.Context, *creto.Execution) error {
 		if runs++; runs == 1 {
@@ -101,16 +100,21 @@ func TestGoApprovals(t *testing.T) {
 		}
 		return nil
 	}
-	if first, retry := api.Run(ctx, allowed, nil, flaky), api.Run(ctx, allowed, nil, flaky); !errors.Is(first, os.ErrClosed) || retry != nil {
-		t.Errorf("an allowed action and its retry: got %v and %v, want the tool's error and nil", first, retry)
+	if err := api.Run(ctx, allowed, nil, flaky); !errors.Is(err, os.ErrClosed) {
+		t.Errorf("an allowed action: got %v, want the tool's error", err)
+	}
+	wantOutcome(api.Run(ctx, allowed, nil, flaky), creto.ApprovalFailed)
+	allowed.Key = "allowed/2"
+	if err := api.Run(ctx, allowed, nil, flaky); err != nil {
+		t.Errorf("a retry with a new key: %v", err)
 	}
 	wantOutcome(api.Run(ctx, allowed, nil, flaky), creto.ApprovalExecuted)
 	if p, err := api.Request(ctx, allowed); err != nil || p.Outcome != creto.ApprovalAllowed || p.ID != 0 || runs != 2 {
 		t.Errorf("Request = %+v, %v after %d runs; want allowed after 2", p, err, runs)
 	}
-	allowed.Once = false
+	allowed.Key = ""
 	if err := api.Run(ctx, allowed, nil, flaky); err != nil || runs != 3 {
-		t.Errorf("a repeat without Once: got %v after %d runs, want 3 runs", err, runs)
+		t.Errorf("a repeat without a key: got %v after %d runs, want 3 runs", err, runs)
 	}
 
 	// The CLI finds its own repeat and the token's, and follows an edit with the approver's numbers.

@@ -40,9 +40,6 @@ type Request struct {
 
 	CallID       string // the ID that the model's provider gave the tool call
 	Conversation string // the agent's session or thread; a claim for another one is refused
-	// Once makes Approvals.Run run an action that needs no approval once for its Key, instead of on
-	// every call.
-	Once bool
 	// CallToken makes Approvals.Run set Execution.CallToken, or fail without running the action.
 	CallToken bool
 }

@@ -135,7 +135,7 @@ func (a *Approvals) request(ctx context.Context, r Request, execution string) (*
 	req := &cretov1.RequestApprovalRequest{
 		Tenant: a.tenant[:], Action: action, IdempotencyKey: cmp.Or(r.Key, rand.Text()), Reason: r.Reasoning, Memory: r.Memory,
 		Checkpoint: r.Checkpoint, TtlSeconds: uint32(r.TTL / time.Second), Supersedes: r.Supersedes,
-		ExecutionId: execution, CallId: r.CallID, Conversation: r.Conversation, Repeatable: execution == "" || !r.Once,
+		ExecutionId: execution, CallId: r.CallID, Conversation: r.Conversation, Repeatable: execution == "",
 		WithCallToken: r.CallToken,
 	}
 	for _, q := range r.Reserve {
@@ -154,19 +154,13 @@ func (a *Approvals) request(ctx context.Context, r Request, execution string) (*
 			p.Outcome, p.Checkpoint = ApprovalAllowed, r.Checkpoint
 			return p, resp.GetClaim(), nil
 		}
-		if p.Voided {
-			if err := a.endVoided(ctx, p); err != nil {
-				return nil, nil, err
-			}
-			r.Supersedes = 0 // the voided request has used the suggestion
-			req.IdempotencyKey, req.Supersedes = successorKey(p), 0
-			continue
-		}
-		if !p.recorded() || r.Supersedes != 0 || p.Outcome != ApprovalFailed {
+		if !p.Voided {
 			return p, nil, nil
 		}
-		// Policy decides again. Every repeat derives the same key, so one retry runs once.
-		req.IdempotencyKey = fmt.Sprintf("retry/%d/%x", p.ID, p.Detail.GetApproval().GetRequestDigest())
+		if err := a.endVoided(ctx, p); err != nil {
+			return nil, nil, err
+		}
+		req.IdempotencyKey, req.Supersedes = successorKey(p), 0 // the voided request has used the suggestion
 	}
 }
 

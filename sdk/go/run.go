@@ -114,10 +114,9 @@ type Execution struct {
 // approver suggests other parameters, Run requests those, so fn must use Execution.Parameters.
 // answer may be nil.
 //
-// Among all calls with the same Key and action, fn runs at most once for an approved or edited
-// request. An action that needs no approval runs on every call, and is recorded and reported. With
-// Request.Once it runs once, unless fn returned an error. After a restore of the cluster, Run
-// waits for the request to be approved again.
+// Among all calls with the same Key and action, fn runs at most once, with or without an approval,
+// even if it returned an error. An action that needs no approval is recorded and reported too. After
+// a restore of the cluster, Run waits for the request to be approved again.
 //
 // The error is fn's, a *NotApprovedError, a *ReportError, or that of a failed call.
 func (a *Approvals) Run(ctx context.Context, r Request, answer AnswerFunc, fn func(context.Context, *Execution) error) error {

@@ -42,6 +42,10 @@ class Caller:
     """Whether a request is this call's. Calls can share a key, but not replace another's request."""
     runs_call: bool = True
     """If False, the call is paused, so an allowed successor is recorded later, where it runs."""
+    repeatable: bool = False
+    """The key names no call, only a scope in which calls share an approval. Allowed ones all run."""
+    abandoned: bool = False
+    """This process reported the key's allowed action as failed without starting it."""
 
 
 class Deadline:
@@ -74,10 +78,9 @@ class Approvals(Operations):
         currency: str = "USD",
         ttl: int | None = None,
         supersedes: Approval | int | None = None,
-        record: bool = False,
+        record: bool | None = None,
         call_id: str = "",
         conversation: str = "",
-        once: bool = True,
         new_idempotency_key: str = "",
         call_token: bool = False,
         _caller: Caller | None = None,
@@ -102,15 +105,16 @@ class Approvals(Operations):
             ttl: Seconds until the request expires, if that is sooner than its chain allows.
             supersedes: The edited request whose suggested parameters these are.
             record: If policy allows the action, record it as started, so that a repeat with the
-                same key does not run. Pass the result to `claim_approval` at once.
+                same key does not run. Pass the result to `claim_approval` at once. Default: True
+                with an idempotency_key. False only asks policy.
             call_id: The ID that the model's provider gave the tool call.
             conversation: The agent's session or thread.
-            once: If False, a recorded action runs, and is recorded, at every repeat.
             new_idempotency_key: The key of a new request. `idempotency_key` then only finds a
                 request with plain parameters.
             call_token: Needed if `claim_approval` will ask for a call token. It implies `record`.
         """
-        record = record or call_token
+        record = call_token or (idempotency_key is not None if record is None else record)
+        caller = _caller or Caller()
         self._check_can_request()
         values.text("operation", operation, 1, 64)
         arguments = _arguments(parameters)
@@ -159,16 +163,16 @@ class Approvals(Operations):
             "execution_id": uuid.uuid4().hex if record else "",
             "call_id": values.text("call_id", call_id, 0, 512),
             "conversation": values.text("conversation", conversation, 0, 512),
-            "repeatable": not (record and once),
+            "repeatable": caller.repeatable or not record,
             "new_idempotency_key": values.text("new_idempotency_key", new_idempotency_key, 0, 512),
             "with_call_token": call_token,
         }
         with _idempotent(idempotency_key) as key:
             body["idempotency_key"] = key
-            return (yield from self._post_latest(allowed, body, _caller or Caller()))
+            return (yield from self._post_latest(allowed, body, caller))
 
     def _post_latest(self, action: Approval, body: JSON, caller: Caller) -> Steps[Approval]:
-        """Send a request, and ask again while it finds a failed allowed action or a void request.
+        """Send a request, and ask again while it finds an abandoned action or a void request.
 
         Policy decides again. Every repeat derives the same keys, so the action runs once.
         """
@@ -180,7 +184,8 @@ class Approvals(Operations):
             if found.recorded and found.outcome == "failed" and body["supersedes"] == "0":
                 key = f"retry/{found._digest or found.id}"
                 body = {**body, "idempotency_key": key, "new_idempotency_key": ""}
-                continue
+                if caller.abandoned or (yield from self._exists(body)):
+                    continue
             if not (found.voided or found.outcome == "cancelled") or not caller.owns(found):
                 return found
             body = {
@@ -496,7 +501,7 @@ class Approvals(Operations):
         deadline = Deadline(timeout)
         while True:
             approval = yield from self.request_approval(
-                "ask", parameters, idempotency_key=key, ttl=ttl
+                "ask", parameters, idempotency_key=key, ttl=ttl, record=False
             )
             if approval.outcome == "allowed":
                 yield from (yield from self.claim_approval(approval, parameters)).abandon()

@@ -58,7 +58,6 @@ class Options(TypedDict, total=False):
     reason: Text
     amounts: str
     idempotency_key: Text
-    once: bool
     exclude: Sequence[str]
     ttl: int
     timeout: float
@@ -83,12 +82,10 @@ def require_approval(operation: Any = None, /, **options: Unpack[Options]) -> An
         client: A Client or AsyncClient. Default: one configured by the environment at each call.
         resource, run, reason: As in `request_approval`. Each is a string, or a function that
             takes the arguments as a dict.
-        idempotency_key: Likewise. Calls with the same key and arguments share one approval and run
-            once with it. By default each call is a new request.
+        idempotency_key: Likewise. Calls with the same key and arguments run at most once, with or
+            without an approval, even if the first one raised. By default each call is a new request.
         amounts: The units of arguments that are money, such as "amount: EUR, scale 2". Approvers
             see them as unverified, beside the raw values. A rule's @amount overrides them.
-        once: Calls that need no approval also run once for their idempotency_key and arguments,
-            unless they raised. By default they run each time.
         exclude: Arguments that are neither shown nor approved, such as a connection. `self` and
             `cls` are always excluded.
         ttl: As in `request_approval`.
@@ -277,6 +274,7 @@ class Gate:
             return approval
         unused = yield from approvals.claim_approval(approval, approval.parameters)
         yield from unused.abandon()
+        call.abandoned = True
         return None
 
     def check_resumable(
@@ -367,7 +365,6 @@ class Gate:
                     new_idempotency_key=key,
                     reserve={"lookup": 0},
                     record=True,
-                    once=self.options.get("once", True),
                     _caller=Caller(owns=lambda _: False),
                 )
             )
@@ -400,11 +397,12 @@ class Gate:
             record=True,
             call_id=call.call_id,
             conversation=call.origin.conversation,
-            once=self.options.get("once", not call.origin.repeatable),
             new_idempotency_key=new_key,
             _caller=Caller(
                 owns=lambda found: checkpoint is None or call.origin.matches(found.checkpoint()),
                 runs_call=not call.paused,
+                repeatable=call.origin.repeatable,
+                abandoned=call.abandoned,
             ),
         )
 
@@ -514,6 +512,8 @@ class Call:
         self._gate, self.paused = gate, paused
         self.awaited: Approval | None = None
         """The latest request that the call has waited for."""
+        self.abandoned = False
+        """Whether the call has given up the claim of an early check."""
         # After an edit: the arguments as they were then, and as the approver wrote them. The next
         # request must equal the suggestion, so it does not get an omitted argument's default.
         self._edited: tuple[dict[str, Any], dict[str, Any]] | None = None
@@ -525,7 +525,7 @@ class Call:
 
     @functools.cached_property
     def origin(self) -> Origin:
-        return self._gate.origin(self) if self._key is None else Origin(self._key, repeatable=True)
+        return self._gate.origin(self) if self._key is None else Origin(self._key)
 
     @functools.cached_property
     def random_key(self) -> str:

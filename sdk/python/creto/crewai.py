@@ -63,21 +63,18 @@ def gateway_llm(gateway: Gateway, model: str, **options: Any) -> OpenAICompletio
     return GatewayCompletion(model=model, api_key="replaced-by-creto", **options)
 
 
-def _origin(run_id: str) -> Origin:
-    return Origin(f"crewai/{run_id}", conversation=run_id, repeatable=True)
-
-
 class _FlowGate(Gate):
     flow_id: str
 
     def origin(self, call: Call) -> Origin:
-        return _origin(self.flow_id)
+        return Origin(f"crewai/{self.flow_id}", conversation=self.flow_id)
 
 
 class _ToolGate(Gate):
     def origin(self, call: Call) -> Origin:
-        kickoff = get_execution_uuid()
-        return _origin(kickoff) if kickoff else Origin()
+        if not (kickoff := get_execution_uuid()):
+            return Origin()
+        return Origin(f"crewai/{kickoff}", conversation=kickoff, repeatable=True)
 
     def wait(self, approvals: Approvals, approval: Approval, call: Call) -> Steps[Approval]:
         request, on_question = reference_to(approval), self.options.get("on_question")

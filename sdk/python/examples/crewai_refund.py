@@ -23,7 +23,7 @@ thread = os.getenv("THREAD") or uuid.uuid4().hex
 
 
 @tool
-@require_approval(client=client, amounts="amount: USD, scale 2", idempotency_key=thread, once=True)
+@require_approval(client=client, amounts="amount: USD, scale 2", idempotency_key=thread)
 def refund(customer: str, amount: int) -> str:
     """Refund a customer. The amount is in USD cents."""
     print(f"refunded {amount} cents to {customer}", flush=True)

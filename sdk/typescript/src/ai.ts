@@ -81,13 +81,14 @@ export class ToolApprovals<T extends Tools> {
     for (const [name, tool] of Object.entries(tools)) {
       const execute = tool.execute?.bind(tool) as ((...args: Args) => unknown) | undefined;
       if (!execute) throw new InvalidRequestError(`tool ${name} has no execute function, so it cannot claim an approval`);
+      const hasOwnKey = options.tools?.[name]?.idempotencyKey !== undefined;
       const gate = createGate(client, (...args: Args) => runTool(execute, args), {
         operation: name, idempotencyKey: (_input, call) => `ai/${position(call)}`,
         ...options.tools?.[name] as ToolOptions<object> | undefined,
-        conversation, callId: (_input, call) => call.toolCallId,
+        conversation: hasOwnKey ? undefined : conversation, callId: (_input, call) => call.toolCallId,
       });
       this.#gates.set(name, gate);
-      if (options.tools?.[name]?.idempotencyKey !== undefined) this.#ownKeys.add(name);
+      if (hasOwnKey) this.#ownKeys.add(name);
       wrapped[name] = { ...tool, execute: (...args: Args) => this.#execute(gate, args) };
       toolApproval[name] = (input, call) => this.#status(gate, [input as object, call]);
     }

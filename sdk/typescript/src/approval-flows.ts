@@ -49,7 +49,7 @@ export function createGate<Args extends [object, ...unknown[]], Result>(
   if (typeof fn !== "function") throw new InvalidRequestError("requireApproval takes a function");
   checkOptions(options, {
     operation: "string", resource: "derived", run: "derived", reason: "derived", amounts: "string", idempotencyKey: "derived",
-    callId: "derived", conversation: "derived", ttlSeconds: "number", followEdits: "boolean", once: "boolean", ...AWAIT_OPTIONS,
+    callId: "derived", conversation: "derived", ttlSeconds: "number", followEdits: "boolean", ...AWAIT_OPTIONS,
   });
   const { operation = fn.name, ttlSeconds, followEdits = true, timeoutMs, onQuestion, signal } = options;
   if (!operation) throw new InvalidRequestError("the function has no name", { hint: "pass operation" });
@@ -64,7 +64,6 @@ export function createGate<Args extends [object, ...unknown[]], Result>(
       resource: derive("resource"), run: derive("run"), reason: derive("reason"),
       memory: options.amounts ? [`creto:amount:${options.amounts}`] : undefined,
       idempotencyKey: scopeKey(derive("idempotencyKey"), origin.conversation), ttlSeconds, record: true, ...origin,
-      once: options.once ?? origin.callId !== undefined,
     };
     return { origin, request };
   }
@@ -145,7 +144,7 @@ export async function askHuman(client: ApprovalClient, question: string, options
   const { timeoutMs, ...request } = options;
   const resumable = request.idempotencyKey !== undefined;
   request.idempotencyKey ??= randomUUID();
-  const ask = (): Promise<Approval> => client.requestApproval("ask", { question }, request);
+  const ask = (): Promise<Approval> => client.requestApproval("ask", { question }, { ...request, record: false });
   const approval = await awaitDecision(client, await ask(), ask, { timeoutMs, signal: request.signal }, resumable);
   if (approval.outcome === "allowed") {
     await (await client.claimApproval(approval, { question }, {})).report("failed");

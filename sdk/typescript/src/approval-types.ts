@@ -86,11 +86,9 @@ export interface RequestApprovalOptions extends WriteOptions {
   supersedes?: bigint | undefined;
   /**
    * If policy allows the action, record it as started, so that a repeat with the same key does not
-   * run. Pass the result to claimApproval at once.
+   * run. Pass the result to claimApproval at once. Default: true with an idempotencyKey. False only asks policy.
    */
   record?: boolean | undefined;
-  /** Default: true. If false, a recorded action runs, and is recorded, at every repeat. */
-  once?: boolean | undefined;
   /** The ID that the model's provider gave the tool call. */
   callId?: string | undefined;
   /** The agent's session or thread. */
@@ -130,10 +128,8 @@ export interface RequireApprovalOptions<Args extends unknown[]> extends AwaitApp
   reason?: Derived<Args>;
   /** The units of arguments that are money, such as "amount: EUR, scale 2". Shown as unverified; a rule's @amount overrides them. */
   amounts?: string | undefined;
-  /** Identifies one use, such as a tool call's ID, so that it can resume and an approval serves once. Default: random. */
+  /** Identifies one use, such as a tool call's ID, so that it can resume and runs at most once. Default: random. */
   idempotencyKey?: Derived<Args>;
-  /** Makes a call that needs no approval run once for its key too, unless it threw. Default: true with callId. */
-  once?: boolean | undefined;
   callId?: Derived<Args>;
   /** Binds the idempotency key and the approval to a session or thread. */
   conversation?: Derived<Args>;

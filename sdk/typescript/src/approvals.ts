@@ -73,12 +73,12 @@ export class Approvals {
         allowed.arguments = edited.suggestedArguments;
       }
     }
-    const record = options.record || options.callToken;
+    const record = options.callToken || (options.record ?? options.idempotencyKey !== undefined);
     const posting = {
       action: allowed,
       body: {
         ...body, ...toOrigin(options), idempotency_key: key, action: toAction(allowed, text, true),
-        execution_id: record ? randomUUID() : "", repeatable: !record || options.once === false,
+        execution_id: record ? randomUUID() : "", repeatable: !record,
         with_call_token: options.callToken,
       },
     };
@@ -86,18 +86,14 @@ export class Approvals {
   }
 
   /**
-   * Sends a request, and asks again while it finds a failed allowed action or a void request. Policy
-   * decides again. Every repeat derives the same keys, so the action runs once.
+   * Sends a request, and asks again while it finds a void request. Policy decides again.
+   * Every repeat derives the same keys, so the action runs once.
    */
   async #postLatest(call: Call, posting: Posting, paused: boolean): Promise<Approval> {
     for (;;) {
       const response = await this.#post(call, posting.body);
       if (response.flag("allowed")) return response.has("claim") ? toRecorded(posting.action, response) : posting.action;
       const found = readApproval(response);
-      if (found.recorded && found.outcome === "failed" && posting.body.supersedes === "0") {
-        posting = { ...posting, body: { ...posting.body, idempotency_key: `retry/${found.requestDigest || found.id}` } };
-        continue;
-      }
       if (!found.voided && found.outcome !== "cancelled") return found;
       posting = toSuccessor(posting, found);
       if (paused) posting.body.execution_id = "";

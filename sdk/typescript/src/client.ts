@@ -194,7 +194,7 @@ export class Client {
   async requestApproval(operation: string, parameters: object = {}, options: RequestApprovalOptions = {}): Promise<Approval> {
     checkOptions(options, {
       resource: "string", run: "string", reason: "string", memory: "strings", checkpoint: "any", checkpointKey: "any",
-      ttlSeconds: "number", supersedes: "any", record: "boolean", once: "boolean", callId: "string", conversation: "string",
+      ttlSeconds: "number", supersedes: "any", record: "boolean", callId: "string", conversation: "string",
       callToken: "boolean", ...WRITE_OPTIONS,
     });
     return this.#write(options, (call, key) => this.#tokenApprovals().request(call, key, operation, parameters, options));

@@ -86,20 +86,30 @@ describe("approvals", { concurrency: true }, () => {
     assert.deepEqual(pay.runs, [{ amount: 1, id: 12345678901234567891n }]);
   });
 
-  test("an allowed call runs once, unless it threw", async () => {
-    let runs = 0;
-    const options = { idempotencyKey: "allowed", once: true };
-    const pay = client.requireApproval(() => ++runs < 3 ? Promise.reject(new RangeError()) : "paid", { operation: "pay", ...options });
-    await failure(pay({ amount: 5 }), RangeError);
-    await failure(pay({ amount: 5 }), RangeError);
-    assert.equal(await pay({ amount: 5 }), "paid");
-    assertHas((await failure(pay({ amount: 5 }), AlreadyClaimedError)).approval, { outcome: "executed", recorded: true });
-    assertHas(await client.requestApproval("pay", { amount: 5 }, options), { outcome: "allowed", id: 0n });
-    assert.equal(runs, 3);
+  test("an allowed call runs once for its key, also if it threw", async () => {
+    const paid = [];
+    const pay = client.requireApproval(({ invoice }) => {
+      paid.push(invoice);
+      if (invoice === "timeout") throw new RangeError();
+    }, { operation: "pay", idempotencyKey: ({ invoice }) => invoice });
+    await pay({ invoice: "good", amount: 5 });
+    await failure(pay({ invoice: "timeout", amount: 5 }), RangeError);
+    for (const [invoice, outcome] of [["good", "executed"], ["timeout", "failed"]]) {
+      assertHas((await failure(pay({ invoice, amount: 5 }), AlreadyClaimedError)).approval, { outcome, recorded: true });
+    }
+    assert.deepEqual(paid, ["good", "timeout"]);
+    const asked = await client.requestApproval("pay", { invoice: "good", amount: 5 }, { idempotencyKey: "good", record: false });
+    assertHas(asked, { outcome: "allowed", id: 0n });
   });
 
-  test("an allowed call runs each time by default", async () => {
-    const pay = wrap({ idempotencyKey: "job" });
+  test("an allowed request is claimed once for its key", async () => {
+    const claim = async () => client.claimApproval(await client.requestApproval("pay", { amount: 5 }, { idempotencyKey: "steps" }), { amount: 5 });
+    await (await claim()).report("executed");
+    await failure(claim(), AlreadyClaimedError);
+  });
+
+  test("an allowed call without a key runs each time", async () => {
+    const pay = wrap({});
     await pay({ amount: 5 });
     await pay({ amount: 5 });
     assert.equal(pay.runs.length, 2);

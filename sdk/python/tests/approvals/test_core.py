@@ -10,6 +10,7 @@ from decimal import Decimal
 import pytest
 
 import creto
+from creto import _gate
 from creto._parameters import decode, encode, loads, to_parameters
 from creto_verify import cbor
 
@@ -229,40 +230,46 @@ def test_edit_keeps_the_approvers_numbers(cluster, bot, client, background):
     assert call.result() == (800, Decimal("2.5"), None, "none")
 
 
-def test_an_allowed_call_runs_once_unless_it_raised(client):
-    results = [KeyError(), KeyError(), "paid"]
+def test_an_allowed_call_runs_once_for_its_key(client):
+    paid = []
 
-    @creto.require_approval(idempotency_key="invoice", once=True)
-    def pay(amount):
-        if isinstance(result := results.pop(0), Exception):
-            raise result
-        return result
+    @creto.require_approval(idempotency_key=lambda args: args["invoice"])
+    def pay(invoice, amount):
+        paid.append(invoice)
+        if invoice == "timeout":
+            raise TimeoutError
 
-    for _ in range(2):
-        with pytest.raises(KeyError):
-            pay(5)
-    assert pay(5) == "paid"
-    with pytest.raises(creto.AlreadyClaimedError) as replay:
-        pay(5)
-    assert (replay.value.approval.outcome, replay.value.approval.recorded) == ("executed", True)
-    asked = client.request_approval("pay", {"amount": 5}, idempotency_key="invoice")
+    pay("good", 5)
+    with pytest.raises(TimeoutError):
+        pay("timeout", 5)
+    for invoice, outcome in (("good", "executed"), ("timeout", "failed")):
+        with pytest.raises(creto.AlreadyClaimedError) as replay:
+            pay(invoice, 5)
+        assert (replay.value.approval.outcome, replay.value.approval.recorded) == (outcome, True)
+    assert paid == ["good", "timeout"]
+    parameters = {"invoice": "good", "amount": 5}
+    asked = client.request_approval("pay", parameters, idempotency_key="good", record=False)
     assert (asked.outcome, asked.id) == ("allowed", 0)
 
 
-def test_an_allowed_call_runs_each_time_by_default(cluster, client, recorded):
-    @creto.require_approval(idempotency_key="job")
-    def pay(amount):
-        return amount
+def test_an_allowed_call_without_a_key_runs_each_time(client, recorded):
+    pay = creto.require_approval("pay")(lambda amount: amount)
+    assert [pay(5), pay(5)] == [5, 5]
+    assert recorded() == ["executed"] * 2
 
-    first = client.request_approval("pay", {"amount": 5}, idempotency_key="job", record=True)
-    with client.claim_approval(first, {"amount": 5}):
-        cluster.run("erase", "request", str(first.id))
-    assert [pay(5), pay(5), pay(6)] == [5, 5, 6]
-    assert recorded() == ["executed"] * 4
+
+def test_a_call_whose_early_check_is_too_old_runs_once(client, recorded, monkeypatch):
+    gate = _gate.Gate(lambda amount: "paid", "pay", {"idempotency_key": "k", "client": client})
+    _gate.run(client._http, gate.check(client._operations, _gate.Call(gate, (5,), {})))
+    monkeypatch.setattr(_gate, "_START_WINDOW", 0)
+    assert gate.wrap()(5) == "paid"
+    with pytest.raises(creto.AlreadyClaimedError, match="succeeded"):
+        gate.wrap()(5)
+    assert sorted(recorded()) == ["executed", "failed"]
 
 
 def test_a_recorded_request_is_claimed_once(client):
-    options = {"idempotency_key": "k", "record": True, "reserve_budget": "3"}
+    options = {"idempotency_key": "k", "reserve_budget": "3"}
     approval = client.request_approval("pay", {"amount": 5}, **options)
     assert client.request_approval("pay", {"amount": 5}, **options).outcome == "claimed"
     with client.claim_approval(approval, {"amount": 5}) as claim:

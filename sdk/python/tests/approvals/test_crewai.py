@@ -65,6 +65,10 @@ def test_equal_allowed_calls_all_run_and_are_recorded(bot, recorded):
     assert recorded() == ["executed"] * 4
 
 
+def test_an_allowed_call_runs_once_for_its_key(bot):
+    assert [kickoff([5], [5], idempotency_key="invoice")[0] for _ in range(2)] == [[5], []]
+
+
 def test_an_allowed_flow_is_recorded_once(bot, recorded, tmp_path):
     paid = []
     payment = ApprovalProvider(lambda amount: paid.append(amount), "pay")
@@ -81,7 +85,10 @@ def test_an_allowed_flow_is_recorded_once(bot, recorded, tmp_path):
         def send(self, feedback):
             payment.run(self, feedback.output)
 
-    Payment(persistence=SQLiteFlowPersistence(str(tmp_path / "flows.db"))).kickoff()
+    flow = Payment(persistence=SQLiteFlowPersistence(str(tmp_path / "flows.db")))
+    flow.kickoff()
+    with pytest.raises(creto.AlreadyClaimedError):
+        payment.run(flow, {"amount": 5})
     assert (paid, recorded()) == ([5], ["executed"])
 
 

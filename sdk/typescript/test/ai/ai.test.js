@@ -40,7 +40,7 @@ class Chat {
   /** Returns new tools each time, as after a restart. */
   get approvals() {
     const pay = tool({ inputSchema: z.object({ amount: z.int(), currency: z.string().default("EUR") }), execute: this.execute });
-    return new ToolApprovals(this.client, { pay }, { conversation: this.conversation });
+    return new ToolApprovals(this.client, { pay }, { conversation: this.conversation, tools: this.tools });
   }
 
   get told() {
@@ -117,6 +117,14 @@ describe("ToolApprovals", { concurrency: true }, () => {
     await other.force();
     assert.deepEqual(other.paid, []);
     assert.equal((await client.getApproval(request)).outcome, "approved");
+  });
+
+  test("a call with the application's own key runs once in all conversations", async () => {
+    const tools = { pay: { idempotencyKey: randomUUID() } };
+    const chats = [new Chat(5), new Chat(5)];
+    for (const chat of chats) await Object.assign(chat, { tools }).send();
+    assert.deepEqual(chats.map(({ paid }) => paid), [[5], []]);
+    assert.match(chats[1].told, /This call already ran/);
   });
 
   test("parallel calls are decided separately", async () => {
