@@ -35,7 +35,8 @@ var (
 // ownDataOnly reports whether only the agent or member role permits a request, so that the request
 // must be limited to the caller's own data.
 func (g *guard) ownDataOnly(h held, on roles.Resource, method string, req any) bool {
-	if (h.own|h.token)&owndata.RolesFor(method) == 0 || !h.allow(g.engine, roles.OwnData, on) {
+	hasOwnData := (h.own|h.token)&owndata.RolesFor(method) != 0 && h.allow(g.engine, roles.OwnData, on)
+	if !hasOwnData && !g.needsUnit(h, on, method) {
 		return false
 	}
 	for _, action := range append(g.moreFor(h, on, req), methods[method].action) {
@@ -44,6 +45,12 @@ func (g *guard) ownDataOnly(h held, on roles.Resource, method string, req any) b
 		}
 	}
 	return false
+}
+
+// needsUnit reports whether the caller reads a meter and may record usage. It cannot write an amount
+// without the meter's unit, so it gets what an agent does.
+func (g *guard) needsUnit(h held, on roles.Resource, method string) bool {
+	return method == cretov1.CatalogService_GetMeter_FullMethodName && h.allow(g.engine, roles.UsageRecord, on)
 }
 
 // ownerIn returns whose data the caller's agent role covers. An SVID takes precedence over a token.
@@ -156,6 +163,10 @@ func (s *callStream) limitToOwner(req any) (err error) {
 	}
 	tenant := nhi.ID(req.(interface{ GetTenant() []byte }).GetTenant())
 	s.ownerRequest = req
+	if (s.call.held.own|s.call.held.token)&owndata.RolesFor(s.method) == 0 { // see needsUnit
+		s.viewer = owndata.Owner{}
+		return nil
+	}
 	if s.viewer, err = s.wrapper.authorizeOwner(s.ctx, &s.call, tenant, s.method, req); err != nil {
 		s.wrapper.denials.of(s.ctx, s.call.caller, s.method, req, err)
 	}
