@@ -3,6 +3,7 @@ package meter
 import (
 	"cmp"
 	"context"
+	"strconv"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -12,6 +13,7 @@ import (
 	"github.com/creto-systems/creto/cli/signing"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/limits"
+	"github.com/creto-systems/creto/meter/money"
 	"github.com/creto-systems/creto/meter/subaccount"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -302,7 +304,9 @@ func newQuotaSettleCmd(env *cmdenv.Env) *cobra.Command {
 func newQuotaCloseCmd(env *cmdenv.Env) *cobra.Command {
 	return &cobra.Command{
 		Use: "close LEASE SPENT", Short: "Close a lease and release the unspent amount",
-		Example: "  creto quota close 120 1500 --agent bot",
+		Long: `Close a lease, or a reservation that a program has left unsettled, with the amount that was spent
+altogether. Without a key, the agent's token closes what it has reserved.`,
+		Example: "  creto quota close 120 1500 --agent bot\n  creto quota close 121 0.01USD",
 		Args:    cmdenv.ExactArgs("LEASE", "SPENT"),
 		RunE: func(c *cobra.Command, args []string) error {
 			lease, err := parseLease(args[0])
@@ -313,6 +317,11 @@ func newQuotaCloseCmd(env *cmdenv.Env) *cobra.Command {
 			spent, err := parseAmount("amount", args[1], &n)
 			if err != nil {
 				return err
+			}
+			if env.Settings.Values["as"] == "" && env.Settings.HasAgentToken() {
+				return env.TenantCall(c.Context(), func(ctx context.Context, cl *creto.Client, tenant []byte) error {
+					return closeWithToken(ctx, env, cl, nhi.ID(tenant), lease, spent)
+				})
 			}
 			return signing.Act(c.Context(), env, signing.ByActor, func(ctx context.Context, w *signing.Actor) error {
 				meter, err := resolveLeaseAmount(ctx, w, lease, spent)
@@ -327,4 +336,29 @@ func newQuotaCloseCmd(env *cmdenv.Env) *cobra.Command {
 			})
 		},
 	}
+}
+
+// closeWithToken has a node sign the settlement of a reservation that was made with a token.
+func closeWithToken(ctx context.Context, env *cmdenv.Env, cl *creto.Client, tenant nhi.ID, lease uint64, spent amount) error {
+	l, err := cretov1.NewMeterServiceClient(cl).GetLease(ctx, &cretov1.GetLeaseRequest{Tenant: tenant[:], LeaseId: lease})
+	if err != nil {
+		return err
+	}
+	m, err := limits.ReadMeter(ctx, cl, tenant, l.GetMeter())
+	if err != nil {
+		return err
+	}
+	n, err := spent.Stored(m)
+	if err != nil {
+		return err
+	}
+	text := strconv.FormatUint(n, 10)
+	if currency, ok := money.Currency(m.Name); ok && m.Definition.GetStandard() {
+		text = money.Number(n, currency)
+	}
+	if _, err := cretov1.NewBudgetServiceClient(cl).Settle(ctx, &cretov1.SettleRequest{Tenant: tenant[:], ReservationId: lease, Amount: text}); err != nil {
+		return cmdenv.TokenRefusal(err)
+	}
+	within := min(n, l.GetGranted())
+	return env.PrintObject(closedView{cmdenv.Count(lease), cmdenv.Count(within), cmdenv.Count(l.GetGranted() - within), cmdenv.Count(n - within), m.Name})
 }
