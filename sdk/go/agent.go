@@ -18,7 +18,8 @@ import (
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
-// Quantity is an amount of one meter, at the meter's scale.
+// Quantity is an amount of one meter as it is signed and stored: N counts 10^-scale of the meter's
+// unit. gpu_seconds has the scale 3, so its N is a duration's Milliseconds.
 type Quantity = verify.Quantity
 
 // AgentConfig says who acts, for whom, and where it is charged. Client, Signer, ID and Tenant are required.

@@ -65,6 +65,7 @@ func TestServices(t *testing.T) {
 	done.run(t, "a service from the console", s.isCreatedInConsole, refunds)
 	done.run(t, "each refund once", s.paysEachRefundOnce)
 	done.run(t, "new customers", s.meetsNewCustomers)
+	done.run(t, "a failed job", s.resolvesFailedJob)
 	done.run(t, "a narrower entry", s.isNarrowed, refunds, edit)
 }
 

@@ -20,7 +20,7 @@ from ._operations import Operations, _idempotent
 from ._responses import JSON
 from ._steps import resolve
 from ._transport import Steps
-from ._values import Money
+from ._values import Money, Quantity
 from ._writer import Grant, Unit
 from .approval import Approval, Comment
 
@@ -73,7 +73,7 @@ class Approvals(Operations):
         idempotency_key: str | None = None,
         checkpoint: bytes | None = None,
         checkpoint_key: bytes | None = None,
-        reserve: Mapping[str, int] | None = None,
+        reserve: Mapping[str, Quantity] | None = None,
         reserve_budget: Money | None = None,
         currency: str = "USD",
         ttl: int | None = None,
@@ -101,7 +101,7 @@ class Approvals(Operations):
             checkpoint: Up to 64 KiB that `Approval.checkpoint` returns.
             checkpoint_key: 32 bytes with which this process encrypts the checkpoint. Without
                 them, the cluster encrypts it, and roles that can read events can read it.
-            reserve: Units by meter that the claim reserves. `reserve_budget` reserves money.
+            reserve: Amounts by meter that the claim reserves. `reserve_budget` reserves money.
             ttl: Seconds until the request expires, if that is sooner than its chain allows.
             supersedes: The edited request whose suggested parameters these are.
             record: If policy allows the action, record it as started, so that a repeat with the
@@ -120,10 +120,7 @@ class Approvals(Operations):
         arguments = _arguments(parameters)
         text = _parameters.dumps(arguments)
         stored = _checkpoint.encrypt(checkpoint, checkpoint_key, operation)
-        amounts = [
-            (values.meter_name(meter), values.quantity(f"the quantity of {meter}", n))
-            for meter, n in values.mapping("reserve", reserve).items()
-        ]
+        amounts = list((yield from self._amounts(values.mapping("reserve", reserve))).items())
         if reserve_budget is not None:
             amounts.append((values.money_meter(currency), values.to_units(reserve_budget)))
         if isinstance(memory, str):
@@ -388,9 +385,13 @@ class Approvals(Operations):
         if not _covers(approval, actual):
             text = "has other parameters; request an approval for these"
             raise approval_error(errors.ActionMismatchError, approval, text, "digest_mismatch")
+        units = []
+        for meter, _ in approval._reserve:
+            currency = values.meter_currency(meter)
+            units.append(Unit(meter, currency) if currency else (yield from self._unit(meter)))
         if approval.outcome != "allowed":
             claimed = yield from self._claim(approval, origin, call_token)
-            execution = self._execution(approval, claimed)
+            execution = self._execution(approval, claimed, units)
             execution.start_by = values.from_ns(claimed["start_by_ns"])
             return execution
         if call_token and not (
@@ -400,17 +401,17 @@ class Approvals(Operations):
                 "the action has no call token; pass call_token=True to request_approval too"
             )
         if not approval.recorded:
-            return (yield from self._reserve_allowed(approval))
+            return (yield from self._reserve_allowed(approval, units))
         try:
-            return self._execution(approval, approval._claim.pop())
+            return self._execution(approval, approval._claim.pop(), units)
         except IndexError:
             raise refusal(dataclasses.replace(approval, outcome="claimed")) from None
 
-    def _execution(self, approval: Approval, claimed: JSON) -> Execution:
+    def _execution(self, approval: Approval, claimed: JSON, units: list[Unit]) -> Execution:
         token, report_by = claimed["fencing_token"], values.from_ns(claimed["report_by_ns"])
         holds = [
-            self._hold(Grant(int(lease), _unit(meter), units, report_by, False))
-            for lease, (meter, units) in zip(claimed["reservation_ids"], approval._reserve)
+            self._hold(Grant(int(lease), unit, n, report_by, False))
+            for lease, unit, (_, n) in zip(claimed["reservation_ids"], units, approval._reserve)
         ]
         path = self._path(approval, "report")
 
@@ -442,13 +443,12 @@ class Approvals(Operations):
                 left = approval.not_before.timestamp() - time.time()
             yield min(max(left, 1.0), 60.0)  # bounded, since this clock may be wrong
 
-    def _reserve_allowed(self, approval: Approval) -> Steps[Execution]:
+    def _reserve_allowed(self, approval: Approval, units: list[Unit]) -> Steps[Execution]:
         """Without a request there is no claim to reserve with, but the limits still apply."""
         execution = Execution(approval, [])
         try:
-            for meter, units in approval._reserve:
-                unit = _unit(meter)
-                grant = yield from self._reserve(unit, units, _ALLOWED_TTL, None, None, resume=False)
+            for unit, (_, n) in zip(units, approval._reserve):
+                grant = yield from self._reserve(unit, n, _ALLOWED_TTL, None, None, resume=False)
                 execution.holds.append(self._hold(grant))
         except errors.CretoError:
             yield from execution.release()
@@ -457,8 +457,8 @@ class Approvals(Operations):
 
     def _hold(self, grant: Grant) -> Hold[int] | Hold[Decimal]:
         if grant.unit.currency:
-            return Hold(self._writer, grant, values.from_units(grant.units), values.to_units)
-        return Hold(self._writer, grant, grant.units, lambda n: values.quantity("spent", n))
+            return Hold(self._writer, grant, values.from_units(grant.units))
+        return Hold(self._writer, grant, grant.units)
 
     def cancel_approval(self, approval: Approval | int | str) -> Steps[None]:
         """End a request that is pending, or approved and not claimed. It is safe to repeat.
@@ -610,10 +610,6 @@ def _lost(approval: Approval | int) -> errors.NotFoundError:
     )
     error.kind = "request_lost"
     return error
-
-
-def _unit(meter: str) -> Unit:
-    return Unit(meter, values.meter_currency(meter) or "")
 
 
 def _arguments(parameters: Mapping[str, Any] | None) -> JSON:

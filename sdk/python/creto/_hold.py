@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable
 from decimal import Decimal
 
 from ._transport import Steps
@@ -14,21 +13,14 @@ _log = logging.getLogger("creto")
 
 
 class Hold[Amount: (int, Decimal)]:
-    def __init__(
-        self,
-        writer: TokenWriter | KeyWriter,
-        grant: Grant,
-        amount: Amount,
-        to_units: Callable[[object], int],
-    ) -> None:
-        self.grant = grant
+    def __init__(self, writer: TokenWriter | KeyWriter, grant: Grant, amount: Amount) -> None:
+        self._writer, self.grant = writer, grant
         self.amount: Amount = amount
-        self._writer, self._to_units = writer, to_units
         self._spent: int | None = None  # set once a settlement has been attempted
         self._settled = False
 
     def settle(self, spent: object) -> Steps[None]:
-        return self._settle(self._to_units(spent))
+        return self._settle(self.grant.unit.parse(spent))
 
     def _settle(self, units: int) -> Steps[None]:
         if not self._settled:
@@ -43,15 +35,16 @@ class Hold[Amount: (int, Decimal)]:
             raise ConflictError(f"reservation {self.grant.lease} has ended; make a new one")
 
     def exit(self, failure: BaseException | None) -> Steps[None]:
-        """Finish an attempted settlement, or else charge everything."""
+        """Finish an attempted settlement. Without one the amount is unknown, so it stays held."""
         if self._spent is None:
-            unit = self.grant.unit
-            amount = f"{unit.format(self.grant.units)} {unit.currency or unit.meter}"
             _log.warning(
-                "reservation %d was not settled; charging all of it, %s", self.grant.lease, amount
+                "reservation %(id)d of %(meter)s was not settled, and stays held; when you know "
+                "what was spent, call its settle, or run `creto quota close %(id)d AMOUNT` as the agent",
+                {"id": self.grant.lease, "meter": self.grant.unit.meter},
             )
+            return
         try:
-            yield from self._settle(self.grant.units if self._spent is None else self._spent)
+            yield from self._settle(self._spent)
         except CretoError as error:
             if failure is None:
                 raise

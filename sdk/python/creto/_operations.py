@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import time
 import urllib.parse
 import uuid
 from collections.abc import Iterator, Mapping, Sequence
@@ -15,12 +16,13 @@ from ._config import READ_TOKEN_PREFIX, Config
 from ._hold import Hold
 from ._responses import JSON, state
 from ._transport import Nodes, Steps
-from ._values import Money
+from ._values import Money, Quantity
 from ._writer import Grant, KeyWriter, TokenWriter, Unit
-from .errors import ConfigurationError, ConflictError, CretoError, DeniedError, InvalidRequestError
+from .errors import ConflictError, CretoError, DeniedError, InvalidRequestError, NotFoundError
 from .models import Budget, Cost, CostGroup, Quota, Recorded, UsageRow
 
 _MAX_TTL = 86400
+_UNIT_SECONDS = 60  # for which a meter's scale is used without another request
 _FAR_FUTURE = 2**62  # nanoseconds; a usage query must have an end
 
 
@@ -36,9 +38,9 @@ def _idempotent(key: str | None) -> Iterator[str]:
 
 
 def _recorded(result: JSON, key: str) -> Recorded:
-    time = values.from_ns(result["time_ns"])
+    at = values.from_ns(result["time_ns"])
     unpriced = tuple(result.get("unpriced_meters") or ())
-    return Recorded(int(result["index"]), time, state(result) == "duplicate", key, unpriced)
+    return Recorded(int(result["index"]), at, state(result) == "duplicate", key, unpriced)
 
 
 def _meter_filter(meter: str | None) -> str:
@@ -85,13 +87,14 @@ class Operations:
         self._scope_token = ""  # the token for which the account and the link were looked up
         self._tenant = f"/v1/tenants/{config.tenant}"
         self._account, self._link = config.account, config.link
+        self._units: dict[str, tuple[float, Unit]] = {}
         self._writer = (
             KeyWriter(config, nodes, config.key) if config.key else TokenWriter(config, nodes)
         )
 
     def record(
         self,
-        quantities: Mapping[str, int] | None = None,
+        quantities: Mapping[str, Quantity] | None = None,
         *,
         cost: Money | None = None,
         currency: str = "USD",
@@ -101,31 +104,49 @@ class Operations:
     ) -> Steps[Recorded]:
         """Record usage, or raise LimitExceededError if a quota or budget has too little left.
 
-        `quantities` maps meters to whole units, and `cost` draws on budgets. `dims` are labels:
+        `quantities` maps meters to amounts, and `cost` draws on budgets. `dims` are labels:
         declared ones are permanent, and the others can be erased. `customer` is your own ID of the
         customer whose account is charged.
         """
-        amounts = {
-            values.meter_name(meter): values.quantity(f"the quantity of {meter}", n)
-            for meter, n in values.mapping("quantities", quantities).items()
-        }
-        if cost is not None:
-            meter = values.money_meter(currency)
-            if meter in amounts:
-                raise InvalidRequestError(f"pass either cost or the meter {meter}, not both")
-            amounts[meter] = values.to_units(cost)
+        given = values.mapping("quantities", quantities)
+        money = {} if cost is None else {values.money_meter(currency): values.to_units(cost)}
+        if both := money.keys() & given.keys():
+            raise InvalidRequestError(f"pass either cost or the meter {min(both)}, not both")
         labels = {
             values.text("a dimension name", name, 1, 128): values.text(
                 f"dimension {name}", value, 0, 128
             )
             for name, value in values.mapping("dims", dims).items()
         }
-        if not 1 <= len(amounts) <= 32 or len(labels) > 16:
+        if not 1 <= len(given) + len(money) <= 32 or len(labels) > 16:
             raise InvalidRequestError("usage must have 1 to 32 meters and at most 16 dimensions")
         payer = _customer_id(customer)
         self._check_can_write()
         with _idempotent(idempotency_key) as key:
+            amounts = (yield from self._amounts(given)) | money
             return _recorded((yield from self._writer.record(amounts, labels, key, payer)), key)
+
+    def _amounts(self, given: Mapping[str, Quantity]) -> Steps[dict[str, int]]:
+        """Return the integers that the ledger stores."""
+        amounts = {}
+        for meter, n in given.items():
+            unit = Unit(values.meter_name(meter))
+            if n != 0 or not isinstance(n, int):  # 0 is the same at every scale
+                unit = yield from self._unit(meter)
+            amounts[meter] = unit.parse(n)
+        return amounts
+
+    def _unit(self, meter: str) -> Steps[Unit]:
+        until, unit = self._units.get(values.meter_name(meter), (0, Unit(meter)))
+        if time.monotonic() < until:
+            return unit
+        try:
+            found = (yield from self._nodes.call("GET", f"{self._tenant}/meters/{meter}"))["meter"]
+            unit = Unit(meter, scale=found["scale"], symbol=found["unit"])
+        except NotFoundError:  # a meter needs no definition
+            unit = Unit(meter)
+        self._units[meter] = time.monotonic() + _UNIT_SECONDS, unit
+        return unit
 
     def record_response(
         self, response: Any, *, provider: str, idempotency_key: str | None = None
@@ -150,7 +171,7 @@ class Operations:
     def reserve(
         self,
         meter: str,
-        amount: int,
+        amount: Quantity,
         *,
         ttl: int = 600,
         customer: str | None = None,
@@ -159,15 +180,16 @@ class Operations:
     ) -> Steps[Hold[int]]:
         """Reserve all of `amount` for `ttl` seconds, or raise LimitExceededError.
 
-        A repeated `idempotency_key` raises ConflictError once its reservation has expired or is
-        settled. With `resume`, it returns that reservation, so that work which is idempotent under
-        the same key can be finished and settled after a crash.
+        A repeated `idempotency_key` raises ConflictError, because its work may have run. With
+        `resume`, it returns that reservation, so that work which is idempotent under the same key
+        can be finished and settled after a crash.
         """
-        units = values.quantity("amount", amount)
-        grant = yield from self._reserve(
-            Unit(values.meter_name(meter)), units, ttl, customer, idempotency_key, resume
-        )
-        return Hold(self._writer, grant, units, lambda spent: values.quantity("spent", spent))
+        self._check_can_write()
+        with _idempotent(idempotency_key):
+            unit = yield from self._unit(meter)
+        units = unit.parse(amount)
+        grant = yield from self._reserve(unit, units, ttl, customer, idempotency_key, resume)
+        return Hold(self._writer, grant, units)
 
     def reserve_budget(
         self,
@@ -185,7 +207,7 @@ class Operations:
         """
         unit, units = Unit(values.money_meter(currency), currency), values.to_units(amount)
         grant = yield from self._reserve(unit, units, ttl, customer, idempotency_key, resume)
-        return Hold(self._writer, grant, values.from_units(units), values.to_units)
+        return Hold(self._writer, grant, values.from_units(units))
 
     def _reserve(
         self,
@@ -198,8 +220,6 @@ class Operations:
     ) -> Steps[Grant]:
         if resume and given_key is None:
             raise InvalidRequestError("resume requires an idempotency_key")
-        if resume and self._config.key:  # only a node can tell a repeated settlement from a new one
-            raise ConfigurationError("resume requires a token; use a client without sign=True")
         if units == 0:
             raise InvalidRequestError("the amount to reserve must be positive")
         if not 1 <= values.quantity("ttl", ttl) <= _MAX_TTL:
@@ -207,16 +227,13 @@ class Operations:
         self._check_can_write()
         with _idempotent(given_key) as key:
             grant = yield from self._writer.reserve(unit, units, ttl, key, _customer_id(customer))
-            # A settled reservation must not authorize spending again.
-            if grant.duplicate and not resume:
-                lease = yield from self._nodes.call("GET", f"{self._tenant}/leases/{grant.lease}")
-                if lease["state"] != "open":
-                    error = ConflictError(
-                        f"reservation {grant.lease} is {lease['state']}; "
-                        "use a new idempotency key only for new work, because it is charged too"
-                    )
-                    error.kind = "conflict"
-                    raise error
+            if grant.repeated and given_key is not None and not resume:
+                error = ConflictError(
+                    f"reservation {grant.lease} has this idempotency key, so its work may have run; "
+                    "pass resume=True to settle it, and use a new key only for new work"
+                )
+                error.kind = "conflict"
+                raise error
             return grant
 
     def _check_can_write(self) -> None:

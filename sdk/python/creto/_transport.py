@@ -25,6 +25,7 @@ from .errors import AuthenticationError, ConfigurationError, CretoError, Unavail
 
 _FIRST_BACKOFF, _MAX_BACKOFF = 0.05, 2.0
 _NEXT_NODE = (408, 500, 502, 503, 504)
+RESENT = "creto.resent"  # marks an answer if an earlier attempt may have taken effect
 _UNKNOWN_ROUTE = "see /v1/openapi.json"  # the hint of that error
 # Seconds to wait for a sandbox's node to reconnect, or for the ledger to declare it lost.
 _SANDBOX_NODE_WAIT = 180
@@ -188,7 +189,7 @@ class Nodes:
                         raise error_of(status, answer)
                     if not any(state(result) == "stale" for result in answer.get("results", [])):
                         self._current = node
-                        return answer
+                        return {**answer, RESENT: True} if attempts else answer
                     failures[url] = "the event was not recorded (stale)"
             else:
                 failures[url] = f"{type(reply).__name__}: {reply}".replace(secret, "[token]")

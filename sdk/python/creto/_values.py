@@ -14,8 +14,11 @@ from creto_verify.text import id_text, parse_id
 
 from .errors import InvalidRequestError
 
-Money = Decimal | int | str
-"""An amount in a currency's main unit, such as "0.25". Floats are not accepted."""
+Money = Decimal | int | float | str
+"""An amount in a currency's main unit, such as "0.25"."""
+
+Quantity = int | Decimal | float | str
+"""An integer, or for a meter with a scale any other number in its unit, such as "90s" or 2.5."""
 
 _MAX_AMOUNT = 2**63 - 1
 _BILLION = 10**9
@@ -101,29 +104,22 @@ def meter_currency(meter: str) -> str | None:
     return meter[-3:].upper() if re.fullmatch("cost_[a-z]{3}", meter) else None
 
 
-def to_units(amount: object) -> int:
-    """Convert money to billionths, rounding up. The decimal context has no effect."""
-    if isinstance(amount, float):
-        raise InvalidRequestError(
-            f'money cannot be a float, which is inexact; write "{amount}" or Decimal("{amount}"), '
-            "or pass str(amount)"
-        )
-    if not isinstance(amount, Decimal | int | str) or isinstance(amount, bool):
-        raise InvalidRequestError(
-            f'money must be a Decimal, an int or a string such as "0.25", '
-            f"not {type(amount).__name__}"
-        )
-    limit = from_units(_MAX_AMOUNT)
+def to_units(amount: object, scale: int = 9, name: str = "money") -> int:
+    """Convert a number to fractions, rounding up. The decimal context has no effect."""
+    if not isinstance(amount, Decimal | int | float | str) or isinstance(amount, bool):
+        raise InvalidRequestError(f"{name} must be a number, not {type(amount).__name__}")
+    limit = Decimal(f"{_MAX_AMOUNT}e-{scale}")
     try:
-        value = Decimal(amount)
+        # A float has 15 reliable digits, so 0.1 + 0.2 is 0.3.
+        value = Decimal(f"{amount:.15g}" if isinstance(amount, float) else amount)
     except ArithmeticError:
         value = Decimal("NaN")
     if not value.is_finite() or not 0 <= value <= limit:
-        raise InvalidRequestError(f"money must be a decimal number from 0 to {limit}")
-    if value < from_units(1):  # also avoids expanding a huge negative exponent
+        raise InvalidRequestError(f"{name} must be a decimal number from 0 to {limit}")
+    if value < Decimal(f"1e-{scale}"):  # also avoids expanding a huge negative exponent
         return 1 if value else 0
     numerator, denominator = value.as_integer_ratio()
-    return -(-numerator * _BILLION // denominator)
+    return -(-numerator * int(10**scale) // denominator)
 
 
 def from_units(units: int) -> Decimal:

@@ -8,15 +8,23 @@ import uuid
 from collections.abc import Callable
 from dataclasses import dataclass
 from datetime import datetime
+from decimal import Decimal
 
 from creto_verify import records
 
 from . import _signing as signing
 from ._config import Config
 from ._responses import JSON, detail, result_error, state
-from ._transport import Nodes, Steps
-from ._values import from_ns, from_units, id_bytes
-from .errors import AuthenticationError, ConfigurationError, CretoError, DeniedError, NotFoundError
+from ._transport import RESENT, Nodes, Steps
+from ._values import from_ns, from_units, id_bytes, quantity, to_units
+from .errors import (
+    AuthenticationError,
+    ConfigurationError,
+    CretoError,
+    DeniedError,
+    InvalidRequestError,
+    NotFoundError,
+)
 
 _RESERVE_AGAIN = "reserve again with the same idempotency key, and settle that reservation"
 _TRUST_SECONDS = 1  # for which dimensions count as declared without another request
@@ -24,10 +32,27 @@ _TRUST_SECONDS = 1  # for which dimensions count as declared without another req
 
 @dataclass(frozen=True)
 class Unit:
-    """What a reservation counts: a meter's units, or billionths of a currency."""
+    """What an amount counts: billionths of a currency, or 10^-scale of a meter's unit."""
 
     meter: str
     currency: str = ""
+    scale: int = 0
+    symbol: str = ""
+
+    def parse(self, amount: object) -> int:
+        name = f"the amount of {self.meter}"
+        if self.currency:
+            return to_units(amount)
+        if not self.scale:
+            return quantity(name, amount)
+        if isinstance(amount, int) and quantity(name, amount):
+            stored = Decimal(f"{amount}e-{self.scale}")
+            raise InvalidRequestError(
+                f"{name} has two readings, because the meter stores fractions; "
+                f'write "{amount} {self.symbol}" or "{stored:f} {self.symbol}"'
+            )
+        number = amount.removesuffix(self.symbol) if isinstance(amount, str) else amount
+        return to_units(number, self.scale, name)
 
     def format(self, units: int) -> str:
         return f"{from_units(units):f}" if self.currency else str(units)
@@ -39,7 +64,7 @@ class Grant:
     unit: Unit
     units: int
     expires_at: datetime
-    duplicate: bool
+    repeated: bool  # an earlier call made the reservation
     granted_at_ns: int = 0  # 0 if the cluster cannot check it
 
 
@@ -72,7 +97,9 @@ class TokenWriter:
         answer = yield from self._nodes.call("POST", f"{self._tenant}/reservations", body=body)
         expires_at = from_ns(answer["expires_at_ns"])
         lease, granted_at = int(answer["reservation_id"]), int(answer.get("granted_at_ns", 0))
-        return Grant(lease, unit, units, expires_at, answer["duplicate"], granted_at)
+        own_retry = RESENT in answer and answer["state"] == "open"
+        repeated = answer["duplicate"] and not own_retry
+        return Grant(lease, unit, units, expires_at, repeated, granted_at)
 
     def settle(self, grant: Grant, units: int) -> Steps[None]:
         path = f"{self._tenant}/reservations/{grant.lease}/settle"
@@ -135,7 +162,7 @@ class KeyWriter:
         # As with a token, a reservation and a usage record can have the same key.
         result = yield from self._submit("quota.reserve", body, f"quota.reserve\0{key}")
         grant = detail(result)
-        return Grant(grant[1], unit, grant[2], from_ns(grant[3]), state(result) == "duplicate")
+        return Grant(grant[1], unit, grant[2], from_ns(grant[3]), "repeated" in result)
 
     def settle(self, grant: Grant, units: int) -> Steps[None]:
         found = yield from self._check_grant(grant)
@@ -143,15 +170,22 @@ class KeyWriter:
         try:
             yield from self._submit("quota.close", signing.close_body(grant.lease, units), key)
         except CretoError as error:
+            if error.kind == "closed" and found:
+                lease = yield from self._lease(grant)
+                if int(lease["settled"]) + int(lease["over_claim"]) == units:
+                    return
             unknown = not found and error.kind in ("not_found", "invalid", "unauthorized")
             if unknown and "a restore has lost" not in str(error):
                 error.hint = error.hint or f"if a restore has lost it, {_RESERVE_AGAIN}"
             raise
 
+    def _lease(self, grant: Grant) -> Steps[JSON]:
+        return self._nodes.call("GET", f"{self._tenant}/leases/{grant.lease}")
+
     def _check_grant(self, grant: Grant) -> Steps[bool]:
         """Tell whether the reservation can be read. Fail if a restore has reused its ID."""
         try:
-            lease = yield from self._nodes.call("GET", f"{self._tenant}/leases/{grant.lease}")
+            lease = yield from self._lease(grant)
         except (AuthenticationError, DeniedError, NotFoundError):
             return False  # the ledger refuses to close a reservation of another holder or account
         if from_ns(lease["expires_ns"]) != grant.expires_at:
@@ -196,6 +230,7 @@ class KeyWriter:
         leaf = records.parse_leaf(base64.b64decode(event["leaf"]))
         first: JSON = {
             "state": "duplicate",
+            "repeated": True,
             "index": index,
             "time_ns": leaf.time,
             "outcome": records.name_of(records.OUTCOMES, "outcome", leaf.outcome),

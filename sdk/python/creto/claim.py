@@ -25,8 +25,8 @@ class _Base:
 class Claim(_Base):
     """Run the action in this claim's `with` block.
 
-    Leaving the block reports the action as executed, or as failed after an exception, and charges
-    unsettled `reservations` in full. If that fails, it logs a warning and raises nothing.
+    Leaving the block reports the action as executed, or as failed after an exception. If that fails,
+    it logs a warning and raises nothing. Unsettled `reservations` stay held.
     """
 
     def __init__(self, http: httpx.Client, execution: Execution) -> None:

@@ -18,7 +18,7 @@ from openai import AsyncOpenAI, OpenAI
 from ._approvals import Approvals, describe_pause, is_waiting, reference_to
 from ._execution import refusal
 from ._gate import REFUSALS, Call, Gate, Options, connect, not_run
-from ._origin import Origin
+from ._origin import Memo, Origin
 from ._transport import Steps, run
 from .approval import Approval
 from .errors import CretoError
@@ -33,6 +33,7 @@ __all__ = ["ApprovalProvider", "gateway_llm", "require_approval"]
 # How many calls wait for each request. Equal calls of one kickoff share a request.
 _waiting: Counter[str] = Counter()
 _waiting_lock = threading.Lock()
+_raised: Memo[bool] = Memo()
 
 
 def require_approval[F: Callable[..., Any]](
@@ -42,8 +43,8 @@ def require_approval[F: Callable[..., Any]](
 
     Put it below `@tool`, or on a BaseTool's `_run`. CrewAI retries tools and gives them no call
     ID, so by default an approval covers one run of the same arguments in each kickoff. Calls that
-    need no approval all run, and each is recorded. A timeout cancels a request that has no
-    idempotency_key, because no later kickoff can use it.
+    need no approval all run and are recorded, until one raises. A timeout cancels a request that has
+    no idempotency_key, because no later kickoff can use it.
     """
     decorator: Callable[[F], F] = _ToolGate.decorator(operation, options)
     return decorator
@@ -74,7 +75,13 @@ class _ToolGate(Gate):
     def origin(self, call: Call) -> Origin:
         if not (kickoff := get_execution_uuid()):
             return Origin()
-        return Origin(f"crewai/{kickoff}", conversation=kickoff, repeatable=True)
+        # CrewAI's retry of a call that raised looks like a new call, so neither runs.
+        same = kickoff, self.operation, repr(call.arguments())
+        repeatable = not _raised.get(same)
+        return Origin(f"crewai/{kickoff}", kickoff, repeatable=repeatable, result_key=same)
+
+    def failed(self, call: Call) -> None:
+        _raised.put(call.origin.result_key, True)
 
     def wait(self, approvals: Approvals, approval: Approval, call: Call) -> Steps[Approval]:
         request, on_question = reference_to(approval), self.options.get("on_question")

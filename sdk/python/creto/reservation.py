@@ -26,9 +26,9 @@ class _Base[HTTP: (httpx.Client, httpx.AsyncClient), Amount: (int, Decimal)]:
 
 
 class Reservation[Amount: (int, Decimal)](_Base[httpx.Client, Amount]):
-    """A reserved amount. Leaving its `with` block without `settle` charges all of it."""
+    """A reserved amount. Leaving its `with` block without `settle` keeps it held."""
 
-    def settle(self, spent: Amount | int | str) -> None:
+    def settle(self, spent: Decimal | float | str) -> None:
         """Charge what was spent and release the rest. It is safe to repeat with the same amount."""
         run(self._http, self._hold.settle(spent))
 
@@ -41,9 +41,9 @@ class Reservation[Amount: (int, Decimal)](_Base[httpx.Client, Amount]):
 
 
 class AsyncReservation[Amount: (int, Decimal)](_Base[httpx.AsyncClient, Amount]):
-    """A reserved amount. Leaving its `async with` block without `settle` charges all of it."""
+    """A reserved amount. Leaving its `async with` block without `settle` keeps it held."""
 
-    async def settle(self, spent: Amount | int | str) -> None:
+    async def settle(self, spent: Decimal | float | str) -> None:
         """Charge what was spent and release the rest. It is safe to repeat with the same amount."""
         await run_async(self._http, self._hold.settle(spent))
 

@@ -6,7 +6,7 @@ import type {
 } from "./approval-types.js";
 import { Approvals } from "./approvals.js";
 import { type Config, READ_TOKEN_PREFIX, resolveConfig, type Scope } from "./config.js";
-import { ConfigurationError, ConflictError, CretoError, DeniedError, InvalidRequestError } from "./errors.js";
+import { ConfigurationError, ConflictError, CretoError, DeniedError, InvalidRequestError, NotFoundError } from "./errors.js";
 import type { Fields } from "./fields.js";
 import { AWAIT_OPTIONS, CALL_OPTIONS, checkOptions, RANGE_OPTIONS, RESERVE_OPTIONS, WRITE_OPTIONS } from "./options.js";
 import { readBudgets, readCost, readQuotas, readUsage, timeRange, usageParameters } from "./queries.js";
@@ -22,7 +22,7 @@ import type {
   Recorded, RecordOptions, ReserveBudgetOptions, ReserveOptions, SubAgentOptions, UsageQuery, UsageRow, WriteOptions,
 } from "./types.js";
 import {
-  currencyOf, formatMoney, moneyMeter, parseMoney, toCurrency, toEntries, toMeter, toQuantity, toText,
+  currencyOf, formatMoney, moneyMeter, parseAmount, parseMoney, type Scale, toCurrency, toEntries, toMeter, toQuantity, toText,
 } from "./values.js";
 import type { Unit, Writer } from "./writer.js";
 
@@ -31,6 +31,8 @@ const MAX_DIMS = 16;
 const MAX_DIM_BYTES = 128;
 const MAX_KEY_BYTES = 512;
 const MAX_TTL_SECONDS = 86_400;
+/** How long a meter's scale is used without another request. */
+const SCALE_MS = 60_000;
 
 /** Passes a sub-agent's settings to the constructor without making them a public option. */
 const subAgentConfigs = new WeakMap<ClientOptions, Config>();
@@ -44,6 +46,7 @@ export class Client {
   readonly #account: string | undefined;
   readonly #readOnly: boolean;
   readonly #agent: Scope | undefined;
+  readonly #scales = new Map<string, Scale & { until: number }>();
   /** The account and delegation of a token. A new token can have a new delegation. */
   #scope: (Scope & { token: string }) | undefined;
 
@@ -90,20 +93,21 @@ export class Client {
   async record(amounts: Readonly<Record<string, Quantity>>, options: RecordOptions = {}): Promise<Recorded> {
     checkOptions(options, { cost: "any", currency: "string", dims: "any", customer: "string", ...WRITE_OPTIONS });
     const quantities = new Map<string, bigint>();
-    for (const [meter, n] of toEntries(amounts, "quantities", MAX_QUANTITIES)) {
-      quantities.set(toQuantityMeter(meter, "pass cost instead"), toQuantity(n, meter));
-    }
+    const given = toEntries(amounts, "quantities", MAX_QUANTITIES);
+    for (const [meter] of given) toQuantityMeter(meter, "pass cost instead");
     if (options.cost !== undefined) {
       quantities.set(moneyMeter(toCurrency(options.currency)), parseMoney(options.cost, "cost"));
     }
-    if (quantities.size === 0) throw new InvalidRequestError("usage needs a quantity or a cost");
+    if (given.length + quantities.size === 0) throw new InvalidRequestError("usage needs a quantity or a cost");
     const dims = new Map<string, string>();
     for (const [name, value] of toEntries(options.dims ?? {}, "dims", MAX_DIMS)) {
       toText(name, "a dimension name", 1, MAX_DIM_BYTES);
       dims.set(name, toText(value, `dimension ${name}`, 0, MAX_DIM_BYTES));
     }
-    return this.#write(options, async (call, key) =>
-      toRecorded(await this.#writer.record(call, { key, quantities, dims, customer: this.#customer(options) }), key));
+    return this.#write(options, async (call, key) => {
+      for (const [meter, n] of given) quantities.set(meter, parseAmount(n, meter, await this.#scale(call, meter)));
+      return toRecorded(await this.#writer.record(call, { key, quantities, dims, customer: this.#customer(options) }), key);
+    });
   }
 
   /**
@@ -135,16 +139,18 @@ export class Client {
   async reserve(meter: string, amount: Quantity, options: ReserveOptions = {}): Promise<Reservation<bigint, Quantity>> {
     checkOptions(options, RESERVE_OPTIONS);
     const unit = { meter: toQuantityMeter(meter, "call reserveBudget instead"), currency: undefined };
-    const parse = (value: unknown): bigint => toQuantity(value, "amount");
-    return this.#reserve(unit, parse(amount), parse, options);
+    const scale = await this.#write(options, (call) => this.#scale(call, meter));
+    const parse = (value: unknown): bigint => parseAmount(value, meter, scale);
+    return this.#reserve(unit, parse(amount), parse(amount), parse, options);
   }
 
   /** Reserves the whole amount of money, or throws a BudgetExceededError. */
-  async reserveBudget(amount: Money, options: ReserveBudgetOptions = {}): Promise<Reservation<Money>> {
+  async reserveBudget(amount: Money | number, options: ReserveBudgetOptions = {}): Promise<Reservation<Money, Money | number>> {
     checkOptions(options, { currency: "string", ...RESERVE_OPTIONS });
     const currency = toCurrency(options.currency);
     const parse = (value: unknown): bigint => parseMoney(value, "amount");
-    return this.#reserve({ meter: moneyMeter(currency), currency }, formatMoney(parse(amount), currency), parse, options);
+    const units = parse(amount);
+    return this.#reserve({ meter: moneyMeter(currency), currency }, units, formatMoney(units, currency), parse, options);
   }
 
   /** Returns the quotas of the account, its ancestors and the delegation chain. */
@@ -294,6 +300,20 @@ export class Client {
     }
   }
 
+  async #scale(call: Call, meter: string): Promise<Scale> {
+    const known = this.#scales.get(meter);
+    if (known && performance.now() < known.until) return known;
+    const scale = { scale: 0, symbol: "", until: performance.now() + SCALE_MS };
+    try {
+      const found = (await this.#api.request(call, this.#api.path(`/meters/${meter}`))).require("meter").object("meter");
+      Object.assign(scale, { scale: Number(found.integer("scale")), symbol: found.text("unit") });
+    } catch (error) {
+      if (!(error instanceof NotFoundError)) throw error; // a meter needs no definition
+    }
+    this.#scales.set(meter, scale);
+    return scale;
+  }
+
   async #findScope(call: Call): Promise<Scope> {
     if (this.#agent) return this.#agent;
     const token = await this.#api.credentials.get(call.signal);
@@ -323,21 +343,20 @@ export class Client {
   }
 
   async #reserve<Amount, Actual>(
-    unit: Unit, amount: Amount, parse: (amount: unknown) => bigint, options: ReserveOptions,
+    unit: Unit, units: bigint, amount: Amount, parse: (amount: unknown) => bigint, options: ReserveOptions,
   ): Promise<Reservation<Amount, Actual>> {
     const { ttlSeconds = 600 } = options;
     if (!Number.isInteger(ttlSeconds) || ttlSeconds < 1 || ttlSeconds > MAX_TTL_SECONDS) {
       throw new InvalidRequestError(`ttlSeconds must be an integer from 1 to ${MAX_TTL_SECONDS}`);
     }
     if (options.resume && options.idempotencyKey === undefined) throw new InvalidRequestError("resume requires an idempotencyKey");
-    const units = parse(amount);
     if (units === 0n) throw new InvalidRequestError("amount must be more than zero");
     return this.#write(options, async (call, key) => {
       const lease = await this.#writer.reserve(call, { ...unit, key, amount: units, ttlSeconds, customer: this.#customer(options) });
       // With a random key the lease is this call's own, and the caller needs it to settle.
-      if (lease.state !== "open" && options.idempotencyKey !== undefined && !options.resume) {
-        throw new ConflictError(`the idempotency key belongs to reservation ${lease.id}, which is ${lease.state}`, {
-          hint: "use a new key",
+      if (lease.repeated && options.idempotencyKey !== undefined && !options.resume) {
+        throw new ConflictError(`reservation ${lease.id} has this idempotency key, so its work may have run`, {
+          hint: "pass resume to settle it, and use a new key only for new work",
         });
       }
       return new Reservation(lease, unit.meter, amount, {

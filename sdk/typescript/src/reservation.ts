@@ -1,7 +1,6 @@
 import { ConflictError, InvalidRequestError } from "./errors.js";
 import { CALL_OPTIONS, checkOptions } from "./options.js";
 import type { CallOptions } from "./types.js";
-import { currencyOf } from "./values.js";
 import type { Lease } from "./writer.js";
 
 /** @internal */
@@ -40,14 +39,14 @@ export class Reservation<Amount, Actual = Amount> {
     if ((this.#spent ??= units) !== units) {
       throw new ConflictError(`reservation ${this.id} is already settled with another amount`);
     }
-    // After the amount is fixed, so that run does not charge everything because of a bad option.
+    // After the amount is fixed, so that run still settles after a bad option.
     checkOptions(options, CALL_OPTIONS);
     await this.#send(units, options);
   }
 
   /**
-   * Runs work and makes sure that the reservation ends. If work returns or throws without calling
-   * settle, the full amount is charged with a warning. A failed settlement is sent again.
+   * Runs work, and sends a failed settlement again. If work returns or throws without calling settle,
+   * the amount stays held, and a warning says how to settle it.
    */
   async run<T>(work: (reservation: this) => T | Promise<T>): Promise<T> {
     if (typeof work !== "function") throw new InvalidRequestError("run takes a function");
@@ -69,9 +68,9 @@ export class Reservation<Amount, Actual = Amount> {
   async #finish(): Promise<void> {
     await this.#settlement?.catch(() => undefined);
     if (this.#spent === undefined) {
-      const amount = `${String(this.amount)} ${currencyOf(this.meter) ?? this.meter}`;
-      process.emitWarning(`reservation ${this.id} was not settled; charging all of it, ${amount}`, "CretoWarning");
-      this.#spent = this.#settler.parse(this.amount);
+      const fix = `when you know what was spent, call its settle, or run \`creto quota close ${this.id} AMOUNT\` as the agent`;
+      process.emitWarning(`reservation ${this.id} of ${this.meter} was not settled, and stays held; ${fix}`, "CretoWarning");
+      return;
     }
     await this.#send(this.#spent, {});
   }

@@ -49,9 +49,7 @@ export class SigningWriter implements Writer {
     // As with a token, the prefix lets one key serve a reservation and the usage of the same job.
     const result = accepted(await this.#submit(call, "quota.reserve", `quota.reserve\0${key}`, body));
     const grant = Fields.fromCbor(result.detail).require(1, 3);
-    const id = grant.integer(1);
-    const state = result.state === "duplicate" ? (await this.#lease(call, id)).text("state") : "open";
-    return { id, expiresAt: toDate(grant.integer(3)), expiresAtNs: grant.integer(3), state };
+    return { id: grant.integer(1), expiresAt: toDate(grant.integer(3)), expiresAtNs: grant.integer(3), repeated: "repeated" in result };
   }
 
   async settle(call: Call, { id: lease, expiresAtNs }: Lease, _unit: Unit, spent: bigint): Promise<void> {
@@ -120,7 +118,9 @@ export class SigningWriter implements Writer {
       const original = first.bytes("payload");
       // `creto usage restore` uses up the key of a job that it has counted.
       const counted = first.bytes("detail").includes("before a restore");
-      return counted || (original.length > 0 && sameRequest(original, payload, dimensions)) ? readStoredResult(first) : conflict;
+      return counted || (original.length > 0 && sameRequest(original, payload, dimensions))
+        ? Object.assign(readStoredResult(first), { repeated: true })
+        : conflict;
     } catch (error) {
       if (error instanceof DeniedError) return conflict; // the first event is of another account
       throw error;

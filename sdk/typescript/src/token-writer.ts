@@ -31,7 +31,7 @@ export class TokenWriter implements Writer {
     return {
       id: response.integer("reservation_id"),
       expiresAt: toDate(response.integer("expires_at_ns")),
-      state: response.text("state"),
+      repeated: response.flag("duplicate") && !(call.resent && response.text("state") === "open"),
       grantedAtNs: response.integer("granted_at_ns"),
     };
   }

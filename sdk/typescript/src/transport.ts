@@ -27,6 +27,8 @@ export interface Call {
   signal: AbortSignal | undefined;
   /** How long a node may hold a request on purpose, as in a long poll. */
   holdMs: number;
+  /** Whether the latest request had an earlier attempt that may have taken effect. */
+  resent?: boolean;
 }
 
 interface Request {
@@ -106,6 +108,7 @@ export class Transport {
     let node = this.#preferred;
     let status: number | undefined;
     let extraMs = 0;
+    call.resent = false;
     for (let attempt = 1; ; attempt++) {
       call.signal?.throwIfAborted();
       const url = urls[node] ?? "";
@@ -130,6 +133,7 @@ export class Transport {
       // All nodes forward to one leader, so another node does not help against a rate limit.
       const throttled = result.status === 429;
       if (!throttled) this.#preferred = node = (node + 1) % urls.length;
+      call.resent ||= !throttled;
       if (throttled || attempt % urls.length === 0) {
         const backoff = Math.min(FIRST_BACKOFF_MS * 2 ** (attempt / urls.length - 1), MAX_BACKOFF_MS);
         const delay = Math.max(backoff * (0.5 + Math.random() / 2), result.retryAfterMs ?? 0);

@@ -1,5 +1,8 @@
-/** A whole amount of a meter, from 0 to 2^63-1. A number must be a safe integer. */
-export type Quantity = number | bigint;
+/**
+ * A whole amount of a meter, from 0 to 2^63-1. A number must be a safe integer. For a meter with a
+ * scale, it is a string in the meter's unit, such as "90s" or "2.5".
+ */
+export type Quantity = number | bigint | string;
 
 /** An exact decimal amount of money, such as "0.25". Inputs have at most 9 decimal places. */
 export type Money = string;
@@ -55,7 +58,7 @@ export interface SubAgentOptions {
 
 export interface RecordOptions extends WriteOptions, CustomerOptions {
   /** Money to charge to the budget along with the quantities. */
-  cost?: Money | undefined;
+  cost?: Money | number | undefined;
   /** ISO 4217 currency of cost. Default: USD. */
   currency?: string | undefined;
   /** Dimensions, such as the model. Declared ones are permanent, and the others can be erased. */
@@ -66,7 +69,7 @@ export interface ReserveOptions extends WriteOptions, CustomerOptions {
   /** How long the reservation may be spent, up to 86,400. Default: 600. */
   ttlSeconds?: number | undefined;
   /**
-   * Also return the idempotency key's reservation if it has expired or is settled, so that work
+   * Return the reservation of a repeated idempotency key instead of a ConflictError, so that work
    * which is idempotent under the same key can be finished and settled after a crash.
    */
   resume?: boolean | undefined;

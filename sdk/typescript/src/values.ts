@@ -1,4 +1,4 @@
-// Checks and conversions of quantities, money, times and text. None of them rounds an amount.
+// Checks and conversions of quantities, money, times and text. Only a number that is money is rounded.
 
 import { InvalidRequestError } from "./errors.js";
 import type { Money } from "./types.js";
@@ -6,6 +6,13 @@ import type { Money } from "./types.js";
 const MAX_QUANTITY = 2n ** 63n - 1n;
 const MONEY_SCALE = 9;
 export const NS_PER_MS = 1_000_000n;
+const ROUNDED_UP = new Intl.NumberFormat("en-US", { maximumFractionDigits: MONEY_SCALE, roundingMode: "ceil", useGrouping: false });
+
+/** A meter stores 10^-scale of the unit that has this symbol. */
+export interface Scale {
+  scale: number;
+  symbol: string;
+}
 
 /** ISO 4217 codes. The listed ones are missing from the tables of some Node versions. */
 const CURRENCIES = new Set([...Intl.supportedValuesOf("currency"), "SLE", "UYW", "VED", "XCG", "ZWG"]);
@@ -23,39 +30,52 @@ function show(value: unknown): string {
   return typeof value === "number" || typeof value === "bigint" ? String(value) : typeof value;
 }
 
-export function toQuantity(value: unknown, name: string): bigint {
+export function toQuantity(value: unknown, name: string, hint = "use a bigint above Number.MAX_SAFE_INTEGER"): bigint {
   const n = typeof value === "number" && Number.isSafeInteger(value) ? BigInt(value) : value;
   if (typeof n !== "bigint" || n < 0n || n > MAX_QUANTITY) {
-    throw new InvalidRequestError(`${name} must be an integer from 0 to 2^63-1, got ${show(value)}`, {
-      hint: "use a bigint above Number.MAX_SAFE_INTEGER",
-    });
+    throw new InvalidRequestError(`${name} must be an integer from 0 to 2^63-1, got ${show(value)}`, { hint });
   }
   return n;
 }
 
 /** Converts money to the billionths that a money meter counts. */
 export function parseMoney(value: unknown, name: string): bigint {
-  const match = typeof value === "string" ? /^(\d{1,20})(?:\.(\d{1,9})0*)?$/.exec(value) : null;
-  if (!match) {
-    throw new InvalidRequestError(
-      `${name} must be a decimal string with at most 9 places, such as "0.25", got ${show(value)}`,
-      { hint: typeof value === "number" ? `write "${value.toFixed(9).replace(/\.?0+$/, "")}", or pass amount.toFixed(9)` : "" },
-    );
+  if (typeof value !== "number" || !(value >= 0 && value < Infinity)) return parseDecimal(value, name, MONEY_SCALE);
+  // A number has 15 reliable digits, so 0.1 + 0.2 is 0.3. What is below a billionth is rounded up.
+  return parseDecimal(ROUNDED_UP.format(Math.abs(value).toPrecision(15) as `${number}`), name, MONEY_SCALE);
+}
+
+/** Converts an amount of a meter to the integer that the ledger stores. */
+export function parseAmount(value: unknown, meter: string, { scale, symbol }: Scale): bigint {
+  if (scale > 0 && typeof value === "string") {
+    return parseDecimal(symbol && value.endsWith(symbol) ? value.slice(0, -symbol.length).trimEnd() : value, meter, scale);
   }
-  const [, whole = "", fraction = ""] = match;
-  const units = BigInt(whole + fraction.padEnd(MONEY_SCALE, "0"));
-  if (units > MAX_QUANTITY) {
-    throw new InvalidRequestError(`${name} ${show(value)} is above ${formatMoney(MAX_QUANTITY, "USD")}`);
+  const n = toQuantity(value, meter, scale > 0 ? `write a string, such as "2.5 ${symbol}"` : undefined);
+  if (scale === 0 || n === 0n) return n;
+  throw new InvalidRequestError(`${n} of ${meter} has two readings, because the meter stores fractions`, {
+    hint: `write "${n} ${symbol}" or "${formatDecimal(n, scale, 0)} ${symbol}"`,
+  });
+}
+
+function parseDecimal(value: unknown, name: string, scale: number): bigint {
+  const [, whole, fraction = ""] = typeof value === "string" && /^(\d{1,20})(?:\.(?=\d)(\d{0,20}?)0*)?$/.exec(value) || [];
+  if (whole === undefined || fraction.length > scale) {
+    throw new InvalidRequestError(`${name} must be a decimal with at most ${scale} places, such as "0.5", got ${show(value)}`);
   }
+  const units = BigInt(whole + fraction.padEnd(scale, "0"));
+  if (units > MAX_QUANTITY) throw new InvalidRequestError(`${name} ${show(value)} is above ${formatDecimal(MAX_QUANTITY, scale, 0)}`);
   return units;
+}
+
+function formatDecimal(units: bigint, scale: number, places: number): string {
+  const digits = units.toString().padStart(scale + 1, "0");
+  const fraction = digits.slice(-scale).replace(/0+$/, "").padEnd(places, "0");
+  return digits.slice(0, -scale) + (fraction && `.${fraction}`);
 }
 
 /** Formats billionths with at least the currency's usual decimal places, as nodes do. */
 export function formatMoney(units: bigint, currency: string): Money {
-  const places = PLACES.find(([, codes]) => codes.includes(currency))?.[0] ?? 2;
-  const digits = units.toString().padStart(MONEY_SCALE + 1, "0");
-  const fraction = digits.slice(-MONEY_SCALE).replace(/0+$/, "").padEnd(places, "0");
-  return digits.slice(0, -MONEY_SCALE) + (fraction && `.${fraction}`);
+  return formatDecimal(units, MONEY_SCALE, PLACES.find(([, codes]) => codes.includes(currency))?.[0] ?? 2);
 }
 
 export function toCurrency(value: unknown = "USD"): string {

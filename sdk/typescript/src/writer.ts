@@ -24,8 +24,8 @@ export interface ReserveRequest extends Unit {
 export interface Lease {
   id: bigint;
   expiresAt: Date;
-  /** One of open, expired, closed or written_off. Only a repeated request can find it not open. */
-  state: string;
+  /** Whether an earlier call made the reservation. */
+  repeated: boolean;
   /** Tells it from a reservation that gets its ID after a restore. Zero or absent if the cluster cannot check it. */
   grantedAtNs?: bigint;
   /** Does the same for an agent that signs with its own key. */

@@ -19,7 +19,10 @@ for (const [mode, connect] of modes) {
     assertHas(await failure(client.reserve("tokens", 300), QuotaExceededError), {
       level: "account", levelId: agent.account, period: "total", remaining: 200n, requested: 300n, resetsAt: undefined,
     });
-    const [same, third] = await Promise.all([1, 2].map(() => client.reserve("tokens", 800, { idempotencyKey: "job" })));
+    const repeat = await failure(connect(agent).reserve("tokens", 800, { idempotencyKey: "job" }), ConflictError);
+    assert.match(repeat.message, /its work may have run/);
+    const resume = () => client.reserve("tokens", 800, { idempotencyKey: "job", resume: true });
+    const [same, third] = await Promise.all([resume(), resume()]);
     assertHas(same, { id: reservation.id, expiresAt: reservation.expiresAt });
     await failure(client.reserve("tokens", 1, { idempotencyKey: "job" }), ConflictError);
 
@@ -30,7 +33,6 @@ for (const [mode, connect] of modes) {
     await failure(third.settle(0), ConflictError);
     await failure(reservation.run(assert.fail), ConflictError);
     await failure(client.reserve("tokens", 800, { idempotencyKey: "job" }), ConflictError);
-    const resume = () => client.reserve("tokens", 800, { idempotencyKey: "job", resume: true });
     await (await resume()).settle(300);
     await failure((await resume()).settle(0), ConflictError);
     await failure(client.reserve("tokens", 800, { resume: true }), InvalidRequestError);
@@ -40,7 +42,7 @@ for (const [mode, connect] of modes) {
     assertHas((await client.quotas())[0], { used: 651n, reserved: 0n });
   });
 
-  test(`${mode}: run charges the full amount unless the work settles`, async () => {
+  test(`${mode}: run keeps the amount held unless the work settles`, async () => {
     const client = connect(await createAgent("--budget", "10USD/total"));
     const run = async (work) => (await client.reserveBudget("1")).run(work);
     const boom = new Error("boom");
@@ -52,16 +54,13 @@ for (const [mode, connect] of modes) {
     }), "answer");
     await assertBudget(client, "0.25", "0.00");
 
-    const warned = once(process, "warning");
-    await run(() => "forgot to settle");
-    assert.match((await warned)[0].message, /not settled; charging all of it, 1\.00 USD/);
-    await assertBudget(client, "1.25", "0.00");
-
-    assert.equal(await failure(run(() => Promise.reject(boom)), Error), boom);
-    await assertBudget(client, "2.25", "0.00");
-
-    const error = await failure(run((reservation) => reservation.settle(0.1)), InvalidRequestError);
-    assert.match(error.message, /write "0\.1"/);
+    const [warned, unsettled] = [once(process, "warning"), []];
+    await run((reservation) => unsettled.push(reservation));
+    assert.match((await warned)[0].message, new RegExp(`stays held; .* \`creto quota close ${unsettled[0].id} AMOUNT`));
+    assert.equal(await failure(run((reservation) => unsettled.push(reservation) && Promise.reject(boom)), Error), boom);
+    await failure(run((reservation) => unsettled.push(reservation) && reservation.settle("1 cent")), InvalidRequestError);
+    await assertBudget(client, "0.25", "3.00");
+    for (const reservation of unsettled) await reservation.settle("1");
     await assertBudget(client, "3.25", "0.00");
 
     await run((reservation) => void reservation.settle("0.01"));
@@ -70,6 +69,29 @@ for (const [mode, connect] of modes) {
     const signal = AbortSignal.abort(boom);
     assert.equal(await failure(run((reservation) => reservation.settle("0.02", { signal })), Error), boom);
     await assertBudget(client, "3.28", "0.00");
+  });
+
+  test(`${mode}: a number is settled as it is written`, async () => {
+    const client = connect(await createAgent("--budget", "10USD/total"));
+    for (const [spent, total] of [[0.01, "0.01"], [0.1 + 0.2, "0.31"], [1.1, "1.41"], [-0, "1.41"], [2, "3.41"], [1e-12, "3.410000001"]]) {
+      await (await client.reserveBudget(2.5)).run((reservation) => reservation.settle(spent));
+      await assertBudget(client, total, "0.00");
+    }
+  });
+
+  test(`${mode}: an amount of a meter with a scale is in its unit`, async () => {
+    const client = connect(await createAgent());
+    for (const bare of [() => client.record({ gpu_seconds: 3600 }), () => client.reserve("gpu_seconds", 3600n)]) {
+      assert.equal((await failure(bare(), InvalidRequestError)).hint, 'write "3600 s" or "3.6 s"');
+    }
+    for (const amount of ["90ms", "0.0001", 2.5]) await failure(client.record({ gpu_seconds: amount }), InvalidRequestError);
+    for (const amount of ["3600s", "100 s", "20", "2.5000"]) await client.record({ gpu_seconds: amount });
+    await (await client.reserve("gpu_seconds", "60s")).run(async (reservation) => {
+      await failure(reservation.settle(30), InvalidRequestError);
+      await reservation.settle("30s");
+    });
+    await (await client.reserve("gpu_seconds", "60s")).settle(0);
+    assert.equal((await client.usage({ meter: "gpu_seconds" }))[0].total, 3_752_500n);
   });
 
   test(`${mode}: concurrent reservations stay within a budget`, async () => {
@@ -91,11 +113,11 @@ for (const [mode, connect] of modes) {
     const seen = new Set();
     const everyFirst = await lossyProxy(t, ({ body }) => !seen.has(body) && seen.add(body));
     const client = connect(agent, { urls: everyFirst.url });
-    await (await client.reserveBudget("1")).run((reservation) => reservation.settle("0.40"));
+    await (await client.reserveBudget("1", { idempotencyKey: "lost" })).run((reservation) => reservation.settle("0.40"));
     assert.equal(seen.size, 2);
     await assertBudget(client, "0.40", "0.00");
 
-    // The work gives up on a settlement that did count; run repeats it instead of charging in full.
+    // The work gives up on a settlement that did count; run repeats it.
     let controller;
     const proxy = await lossyProxy(t, () => {
       const lose = controller?.signal.aborted === false;

@@ -15,6 +15,8 @@ import { assertHas, failure, serve } from "./helpers.js";
 const token = `creto-api-${"s3cret".repeat(10)}`;
 const result = (state, outcome) => JSON.stringify({ results: [{ state, outcome, index: "9007199254740993" }] });
 const accept = (_, response) => response.end(result("STATE_SEQUENCED", "accepted"));
+/** Usage that needs no meter's definition, so that it is one request. */
+const cost = { cost: "1" };
 const hang = () => {};
 const stall = (_, response) => response.write("{");
 
@@ -32,10 +34,10 @@ for (const [name, fail] of Object.entries({
     const [bad, good] = [await serve(t, fail), await serve(t, accept)];
     const attemptTimeoutMs = fail === hang || fail === stall ? 1500 : 60_000;
     const client = new Client({ urls: [bad.url, good.url], token, attemptTimeoutMs });
-    assert.equal((await client.record({ tokens: 1 })).index, 9007199254740993n);
+    assert.equal((await client.record({}, cost)).index, 9007199254740993n);
     assert.equal(good.requests[0].body, bad.requests[0].body);
     const failed = bad.requests.length;
-    await client.record({ tokens: 1 });
+    await client.record({}, cost);
     assert.equal(bad.requests.length, failed);
     assert.notEqual(good.requests.at(-1).body, good.requests[0].body);
   });
@@ -45,13 +47,13 @@ test("status 429 is retried at the same node", async (t) => {
   const busy = await serve(t, (request, response, n) =>
     n < 3 ? response.writeHead(429).end('{"retry_after_ms": 5}') : accept(request, response));
   const other = await serve(t, accept);
-  await new Client({ urls: [busy.url, other.url], token }).record({ tokens: 1 });
+  await new Client({ urls: [busy.url, other.url], token }).record({}, cost);
   assert.deepEqual([busy.requests.length, other.requests.length], [3, 0]);
 });
 
 test("Retry-After is honored until the call's time limit", async (t) => {
   const busy = await serve(t, (_, response) => response.writeHead(429, { "retry-after": "3600" }).end());
-  const error = await failure(new Client({ urls: busy.url, token, timeoutMs: 1000 }).record({ tokens: 1 }), UnavailableError);
+  const error = await failure(new Client({ urls: busy.url, token, timeoutMs: 1000 }).record({}, cost), UnavailableError);
   assert.equal(busy.requests.length, 1);
   assertHas(error, { status: 429, idempotencyKey: JSON.parse(busy.requests[0].body).usage[0].id });
   assert.ok(error.message.includes(`${busy.url}: HTTP 429`), error.message);
@@ -65,7 +67,7 @@ for (const [status, type] of [
     const server = await serve(t, ({ headers }, response) => response
       .writeHead(status, { location: "/elsewhere" })
       .end(JSON.stringify({ kind: "k", hint: "h", detail: `got ${headers.authorization}` })));
-    const error = await failure(new Client({ urls: server.url, token }).record({ tokens: 1 }), type);
+    const error = await failure(new Client({ urls: server.url, token }).record({}, cost), type);
     assertHas(error, { name: type.name, status, kind: "k", hint: "h", message: "got Bearer [redacted]; h" });
     assert.equal(server.requests.length, 1);
   });
@@ -97,7 +99,7 @@ test("a signal stops a request, a pause and a call that has not started", async 
     });
     const client = new Client({ urls: server.url, token, timeoutMs: 1e7, attemptTimeoutMs: 1e7 });
     const { signal } = controller;
-    assert.equal(await failure(client.record({ tokens: 1 }, { signal }), Error), reason);
+    assert.equal(await failure(client.record({}, { ...cost, signal }), Error), reason);
     assert.equal(await failure(client.usage({ signal }), Error), reason);
     assert.equal(server.requests.length, 1);
     assert.equal(getEventListeners(signal, "abort").length, 0);
@@ -117,21 +119,20 @@ test("invalid arguments send nothing", async (t) => {
   const server = await serve(t, accept);
   const client = new Client({ urls: server.url, token });
   for (const call of [
-    ...[2 ** 53, 2n ** 63n, -1, 1.5, NaN, "1", undefined].map((tokens) => () => client.record({ tokens })),
+    ...[-0.1, NaN, Infinity, 1e21, 1n, "1.", ".5"].map((cost) => () => client.record({}, { cost })),
     () => client.record({}),
     () => client.record(new Map([["tokens", 1]]), { cost: "1" }),
     () => client.record({ Tokens: 1 }),
     () => client.record({ cost_usd: 5 }),
-    () => client.record({}, { cost: 0.1 }),
     () => client.record({}, { cost: "1", currency: "USS1" }),
     () => client.record({ tokens: 1 }, { dims: { model: 4 } }),
     () => client.record({ tokens: 1 }, { dims: { model: "é".repeat(65) } }),
     () => client.record({ tokens: 1 }, { idempotencyKey: "" }),
     () => client.record({ tokens: 1 }, { idempotencyKey: "\ud800" }),
     () => client.recordResponse({ model: "m", usage: null }, "p"),
-    () => client.reserve("tokens", 0),
+    () => client.reserveBudget(0),
     () => client.reserve("cost_usd", 5),
-    () => client.reserve("tokens", 1, { ttlSeconds: 86_401 }),
+    () => client.reserveBudget(1, { ttlSeconds: 86_401 }),
     () => client.reserveBudget("0.0000000001"),
     () => client.usage({ start: new Date("never") }),
     () => client.cost({ end: new Date(0) }),

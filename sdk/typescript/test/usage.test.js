@@ -105,10 +105,17 @@ test("a key used with a token is a duplicate when the agent signs", async () => 
   assert.deepEqual(await second.record({ tokens: 3 }, { idempotencyKey: "k" }), { ...recorded, duplicate: true });
 });
 
+test("a quantity must be a whole number", async () => {
+  const client = new Client({ token: (await createAgent()).token });
+  for (const tokens of [2 ** 53, 2n ** 63n, -1, 1.5, NaN, "1", undefined]) await failure(client.record({ tokens }), InvalidRequestError);
+  assert.deepEqual(await client.usage(), []);
+});
+
 test("an unknown token is an AuthenticationError", async () => {
   const { token } = await createAgent();
   const client = new Client({ token: token.slice(0, -4) + (token.endsWith("AAAA") ? "BBBB" : "AAAA") });
-  assert.equal((await failure(client.record({ tokens: 1 }), AuthenticationError)).status, 401);
+  assert.equal((await failure(client.record({}, { cost: 1 }), AuthenticationError)).status, 401);
+  await failure(client.record({ tokens: 1 }), AuthenticationError);
   await failure(client.cost(), AuthenticationError);
   await failure(client.usage(), AuthenticationError);
   await failure(new Client({ token: "sk-abc" }).record({ tokens: 1 }), AuthenticationError);

@@ -85,7 +85,7 @@ test("money converts exactly", () => {
     assert.equal(formatMoney(units, currency), text);
   }
   assert.equal(parseMoney("1.50000000000", "amount"), 1_500_000_000n);
-  for (const bad of [0.5, 1n, "", "-1", "1e3", "1,5", " 1", "1\n", "0.0000000001", "9223372036.854775808", "٣"]) {
+  for (const bad of [-0.5, 1n, "", "-1", "1e3", "1,5", " 1", "1\n", "0.0000000001", "9223372036.854775808", "٣"]) {
     assert.throws(() => parseMoney(bad, "amount"), InvalidRequestError, inspect(bad));
   }
 });

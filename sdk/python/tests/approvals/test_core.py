@@ -279,6 +279,17 @@ def test_a_recorded_request_is_claimed_once(client):
     assert (client.get_approval(approval.id).outcome, client.budgets()[0].used) == ("executed", 1)
 
 
+def test_a_claim_keeps_an_unsettled_reservation_held(client):
+    approval = client.request_approval(
+        "pay", {"amount": 5}, record=True, reserve={"gpu_seconds": "60s"}, reserve_budget="3"
+    )
+    with pytest.raises(KeyError), client.claim_approval(approval, {"amount": 5}) as claim:
+        claim.reservations[0].settle("2s")
+        raise KeyError
+    assert client.usage("gpu_seconds")[0].total == 2000
+    assert (client.budgets()[0].used, client.budgets()[0].reserved) == (0, 3)
+
+
 def test_an_invalid_request_is_not_repeated_with_plain_parameters(client):
     sent = []
     client._http.event_hooks["request"] = [sent.append]

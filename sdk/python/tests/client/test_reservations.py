@@ -4,6 +4,7 @@ import datetime
 from decimal import Decimal
 
 import anyio
+import httpx
 import pytest
 
 import creto
@@ -37,22 +38,66 @@ def test_settle_releases_the_rest(connect):
     assert (quota.used, quota.reserved, quota.remaining) == (150, 0, 850)
 
 
-def test_unsettled_block_is_charged_in_full(connect, caplog):
+def test_unsettled_block_stays_held(connect, caplog):
     client = connect()
-    with client.reserve_budget("1"):
+    with client.reserve_budget("1") as forgotten:
         pass
-    assert "was not settled; charging all of it, 1.00 USD" in caplog.text
-    with pytest.raises(KeyError), client.reserve_budget("1"):
+    assert "stays held" in caplog.text and f"creto quota close {forgotten.id} " in caplog.text
+    with pytest.raises(KeyError), client.reserve_budget("1") as failed:
         raise KeyError
-    with (
-        pytest.raises(creto.InvalidRequestError, match=r'write "0\.5"'),
-        client.reserve_budget("1") as reservation,
-    ):
-        reservation.settle(0.5)
-    assert spending(client) == (3, 0)
+    with pytest.raises(creto.InvalidRequestError), client.reserve_budget("1") as mistyped:
+        mistyped.settle("1 cent")
+    assert spending(client) == (0, 3)
+    for reservation in (forgotten, failed, mistyped):
+        reservation.settle("0.01")
+    assert spending(client) == (Decimal("0.03"), 0)
 
 
-def test_cancelled_task_is_charged_in_full(agent):
+def test_float_is_settled_as_it_is_written(connect):
+    client, total = connect(), Decimal(0)
+    for spent, want in ((0.01, "0.01"), (0.1 + 0.2, "0.3"), (1.1, "1.1"), (1e-12, "0.000000001")):
+        with client.reserve_budget(1.5) as reservation:
+            reservation.settle(spent)
+        total += Decimal(want)
+        assert spending(client) == (total, 0)
+
+
+def test_amount_of_a_meter_with_a_scale_is_in_its_unit(connect):
+    client = connect()
+    for bare in (lambda meter, n: client.record({meter: n}), client.reserve):
+        with pytest.raises(creto.InvalidRequestError, match=r'write "3600 s" or "3\.600 s"'):
+            bare("gpu_seconds", 3600)
+    for meter, amount in (("gpu_seconds", "90ms"), ("cost_usd", 5)):
+        with pytest.raises(creto.InvalidRequestError):
+            client.record({meter: amount})
+    for amount in ("3600s", "100 s", "20", 2.5, Decimal("0.25"), 0.1 + 0.2):
+        client.record({"gpu_seconds": amount})
+    with client.reserve("gpu_seconds", "60s") as reservation:
+        with pytest.raises(creto.InvalidRequestError, match="two readings"):
+            reservation.settle(30)
+        reservation.settle("30s")
+    client.reserve("gpu_seconds", "60s").settle(0)
+    assert client.usage("gpu_seconds")[0].total == 3_753_050
+
+
+def test_token_without_a_role_knows_the_scale(creto_cluster, tmp_path):
+    run, token = creto_cluster.run, tmp_path / "token"
+    service = run("identity", "create", "--type=service", f"--out={tmp_path}/key", "--plain", "-q")
+    run("token", "create", f"--agent={service.strip()}", f"--out={token}")
+    run("meter", "define", "stored", "--unit=GB", "--scale=2", "--description=private")
+    account = creto_cluster.create_agent().account
+    with creto.Client(creto_cluster.urls, token=token.read_text().strip(), account=account) as client:
+        with pytest.raises(creto.CretoError):
+            client.usage()
+        with pytest.raises(creto.InvalidRequestError, match=r'"5 GB" or "0\.05 GB"'):
+            client.record({"stored": 5})
+        assert not client.record({"stored": "5GB", "undefined": 1}).duplicate
+    headers = {"Authorization": f"Bearer {token.read_text().strip()}"}
+    meter = httpx.get(f"{creto_cluster.urls[0]}/v1/tenants/-/meters/stored", headers=headers).json()
+    assert (meter["meter"]["scale"], meter["meter"]["description"]) == (2, "")
+
+
+def test_cancelled_task_stays_held(agent):
     async def main():
         async with agent.async_client() as client:
             started = asyncio.Event()
@@ -74,17 +119,29 @@ def test_cancelled_task_is_charged_in_full(agent):
             return await client.budgets()
 
     (budget,) = asyncio.run(main())
-    assert (budget.used, budget.reserved) == (3, 0)
+    assert (budget.used, budget.reserved) == (0, 3)
 
 
-def test_key_of_a_settled_reservation_cannot_be_reused(connect):
+def test_work_under_a_key_runs_once(connect):
     client = connect()
-    first = client.reserve_budget("1", idempotency_key="job")
-    assert client.reserve_budget("1", idempotency_key="job").id == first.id
+    with pytest.raises(KeyError), client.reserve_budget("1", idempotency_key="job") as first:
+        raise KeyError
+    with pytest.raises(creto.ConflictError, match=f"reservation {first.id} .* resume=True"):
+        connect().reserve_budget("1", idempotency_key="job")
     assert spending(client) == (0, 1)
     first.settle(1)
     assert not client.record({"tokens": 1}, idempotency_key="job").duplicate
-    with pytest.raises(creto.ConflictError, match="closed"):
+    with pytest.raises(creto.ConflictError):
+        client.reserve_budget("1", idempotency_key="job")
+
+
+def test_lost_response_is_no_repeat(connect, proxy):
+    client = connect(urls=proxy.url)
+    proxy.faults = ["lose"]
+    client.reserve_budget("1", idempotency_key="job").settle("0.5")
+    assert spending(client) == (Decimal("0.5"), 0)
+    proxy.faults = ["lose"]
+    with pytest.raises(creto.ConflictError):
         client.reserve_budget("1", idempotency_key="job")
 
 
@@ -94,14 +151,7 @@ def test_resume_settles_once(connect):
     def reserve(**options):
         return client.reserve_budget("2", idempotency_key="job", ttl=1, **options)
 
-    if client._config.key:
-        with pytest.raises(creto.ConfigurationError, match="requires a token"):
-            reserve(resume=True)
-        return
     first = reserve()
-    with pytest.raises(creto.ConflictError, match="expired"):
-        for _ in range(10_000):
-            reserve()
     for _ in range(2):
         resumed = reserve(resume=True)
         assert resumed.id == first.id
@@ -122,8 +172,10 @@ def test_failed_settlement_is_repeated_on_exit(connect, proxy):
             reservation.settle("1")
     assert spending(client) == (1, 0)
 
-    with pytest.raises(KeyError), client.reserve_budget("3"):
-        proxy.faults = [overloaded]
+    with pytest.raises(KeyError), client.reserve_budget("3") as reservation:
+        proxy.faults = [overloaded, overloaded]
+        with pytest.raises(creto.UnavailableError):
+            reservation.settle("1")
         raise KeyError
     assert spending(client) == (1, 3)
 

@@ -174,7 +174,7 @@ def test_money_is_exact_and_rounds_up(agent):
 def test_invalid_arguments_record_nothing(connect):
     client = connect()
     calls = [lambda n=n: client.record({"tokens": n}) for n in (-1, 1.0, True, "1", 2**63)]
-    calls += [lambda c=c: client.record(cost=c) for c in (0.1, "-1", "NaN", "$1", "1e999999999")]
+    calls += [lambda c=c: client.record(cost=c) for c in (-0.1, float("inf"), "-1", "NaN", "$1", "1e999999999")]
     calls += [
         client.record,
         lambda: client.record({"Tokens": 1}),
