@@ -106,6 +106,32 @@ var Breaks = []Break{
 	},
 	{Changelog: "Go's `Request.Erasable` and `Agent.Action` are gone.", Test: "TestGoAPI", Report: "sdk/go.(*Agent).Action: removed"},
 	{Changelog: "Go's `Request.Erasable` and `Agent.Action` are gone.", Test: "TestGoAPI", Report: "sdk/go.Request.Erasable: removed"},
+	{Changelog: onceGone, Test: "TestGoAPI", Report: "sdk/go.Request.Once: removed"},
+	typeScript(onceGone, "Client().requestApproval(options).once: removed"),
+	typeScript(onceGone, "Client().requireApproval(options).once: removed"),
+	typeScript(onceGone, "Client.requestApproval(options).once: removed"),
+	typeScript(onceGone, "Client.requireApproval(options).once: removed"),
+	typeScript(onceGone, "RequestApprovalOptions.once: removed"),
+	typeScript(onceGone, "RequireApprovalOptions.once: removed"),
+	typeScript(onceGone, "ToolApprovals(client).requestApproval(options).once: removed"),
+	typeScript(onceGone, "ToolApprovals(client).requireApproval(options).once: removed"),
+	typeScript(onceGone, "ToolApprovals(options).tools[string].once: removed"),
+	typeScript(onceGone, "ToolApprovalsOptions.tools[string].once: removed"),
+	typeScript(onceGone, "ToolOptions.once: removed"),
+	typeScript(onceGone, "gatewaySettings(client).requestApproval(options).once: removed"),
+	typeScript(onceGone, "gatewaySettings(client).requireApproval(options).once: removed"),
+	typeScript(amountTypes, "ToolApprovals(client).record(amounts)[string]: can now be string"),
+	typeScript(amountTypes, "ToolApprovals(client).record(options).cost: can now be number"),
+	typeScript(amountTypes, "ToolApprovals(client).reserve().settle(actual): can now be string"),
+	typeScript(amountTypes, "ToolApprovals(client).reserve(amount): can now be string"),
+	typeScript(amountTypes, "ToolApprovals(client).reserveBudget().settle(actual): can now be number"),
+	typeScript(amountTypes, "ToolApprovals(client).reserveBudget(amount): can now be number"),
+	typeScript(amountTypes, "gatewaySettings(client).record(amounts)[string]: can now be string"),
+	typeScript(amountTypes, "gatewaySettings(client).record(options).cost: can now be number"),
+	typeScript(amountTypes, "gatewaySettings(client).reserve().settle(actual): can now be string"),
+	typeScript(amountTypes, "gatewaySettings(client).reserve(amount): can now be string"),
+	typeScript(amountTypes, "gatewaySettings(client).reserveBudget().settle(actual): can now be number"),
+	typeScript(amountTypes, "gatewaySettings(client).reserveBudget(amount): can now be number"),
 	{
 		Changelog: "`creto run` does not start Copilot CLI without a model.",
 		Test:      "TestReleasedScripts",
@@ -230,6 +256,8 @@ const addModel = "creto price add-model claude-opus-5-6 --input 5 --output 25 --
 // Entries of the changelog that several breaks quote.
 const (
 	twoReadings = "A value with two readings is an error"
+	onceGone    = "`once` and Go's `Request.Once` are gone"
+	amountTypes = "Money can also be a float or a number"
 	applyStrict = "`creto apply --strict` is gone"
 	amountUnits = "An amount or limit of a meter with a scale needs its unit"
 	undecidable = "`policy replay` with undecidable calls"
@@ -241,6 +269,11 @@ const (
 	setStrict    = "`tenant set --strict` also makes `member` the default role, and cannot be turned off"
 	tokensExpire = "Every new token expires"
 )
+
+// typeScript returns a break of the TypeScript package's declarations.
+func typeScript(changelog, report string) Break {
+	return Break{Changelog: changelog, Test: "TestTypeScriptAPI", Report: report}
+}
 
 // script returns the break of a released script.
 func script(changelog, name, old, new string) Break {
