@@ -66,3 +66,12 @@ func MoveOpenAccount(v ledger.View, account, parent nhi.ID) ([]ledger.Write, *Re
 	}
 	return moveAccount(v, a, parent)
 }
+
+// AccountWithQuota returns an account that has a quota of its own on a meter.
+func AccountWithQuota(v ledger.View, meter string) (account nhi.ID, found bool) {
+	v.Scan(TableQuota, nil, nil, false, func(key, _ []byte) bool {
+		found = string(key[copy(account[:], key):]) == meter
+		return !found
+	})
+	return account, found
+}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/creto-systems/creto/billing"
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/meter"
 	"github.com/creto-systems/creto/meter/catalog"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/price"
@@ -14,8 +15,8 @@ import (
 	"github.com/creto-systems/creto/nhi"
 )
 
-// CheckScale is the edge's check of a meter's definition. A price without a unit is per stored
-// integer, so another scale would multiply it.
+// CheckScale is the edge's check of a meter's definition. A quota, and a price without a unit, are in
+// stored integers, so another scale would multiply them.
 func CheckScale(v ledger.View, ev *nhi.Event) error {
 	next, err := kind.DecodeMeterBody(ev.Body)
 	if err != nil {
@@ -23,6 +24,10 @@ func CheckScale(v ledger.View, ev *nhi.Event) error {
 	}
 	if old, _ := catalog.Lookup(v, next.Name, versions.Latest); old.Scale == next.Scale {
 		return nil
+	}
+	if account, ok := meter.AccountWithQuota(v, next.Name); ok {
+		return fmt.Errorf("account %s has a quota on meter %s, so scale %d would change its limit; "+
+			"use a new meter, or remove the meter's quotas and set them again afterward", account, next.Name, next.Scale)
 	}
 	for _, hash := range latestBooks(v) {
 		text, _ := billing.BookText(v, hash)
