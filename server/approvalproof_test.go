@@ -244,7 +244,7 @@ func (e *evidenceTest) fetch(id uint64) []byte {
 // text verifies files as creto verify does, and returns what it prints.
 func (e *evidenceTest) text(files ...[]byte) (text string) {
 	e.t.Helper()
-	report := evidence.NewReport("test", &evidence.Trust{Trust: e.keys}, "", verify.Options{})
+	report := evidence.NewReport("test", &evidence.Trust{Trust: e.keys}, verify.Options{})
 	for _, file := range files {
 		res, err := evidence.VerifyStream(e.t.Context(), bytes.NewReader(file), e.keys, evidence.Options{})
 		e.check(err)

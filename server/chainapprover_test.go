@@ -143,7 +143,7 @@ func TestGroupOfAChainApproves(t *testing.T) {
 	s := newRefundTest(t)
 	file, trust := s.approveAsNewcomer(), s.trust(s.dial(0, s.ReadToken, false))
 	result := must(evidence.VerifyStream(t.Context(), bytes.NewReader(file), trust, evidence.Options{}))
-	report := evidence.NewReport("test", &evidence.Trust{Trust: trust}, "", verify.Options{})
+	report := evidence.NewReport("test", &evidence.Trust{Trust: trust}, verify.Options{})
 	report.Add("file", result)
 	s.find(report.Files[0].Text(), `in group "finance-approvers"`)
 }
