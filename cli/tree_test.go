@@ -181,7 +181,7 @@ func TestStoppedCluster(t *testing.T) {
 		"role set " + id + " billing", "sandbox list", "sandbox run --template x -- /x", "sandbox show 1", "tenant create --dir new --plain", "tenant set --strict", "tenant show", "tenant limits show", "tenant limits set --events 10", "token create --role auditor --out t2", "token list", "token rotate " + link + " --out t3", "token revoke " + link,
 		"approval edit 1 --params {}", "approval respond 1 x", "approval comment 1 x", "approval break-glass 1 --reason x", "approval review 1 x",
 		"approval standing create " + id + " pay x", "approval standing list", "approval standing revoke 1", "kill-switch set --all", "kill-switch clear --all", "kill-switch list",
-		"policy explain pay x", "policy replay", "agent timeline " + id, "identity confirm " + id, "workload list", "workload unbind w", "workload bind " + id + " --issuer https://id.example.com --audience a --subject s",
+		"policy explain pay x", "policy replay", "agent timeline " + id, "identity confirm " + id, "workload list", "workload starters w --user u=p", "workload unbind w", "workload bind " + id + " --issuer https://id.example.com --audience a --subject s",
 		"sandbox template set x --image host", "sandbox template list", "sandbox template delete x", "sandbox kill 1", "sandbox runs", "sandbox log 1", "sandbox evidence 1",
 		"dev clock advance 1h", "dev clock freeze", "dev clock show", "dev clock thaw",
 		"price publish book.yaml", "price approve " + link, "price mark list --sales", "price books", "invoice make --book book.yaml", "invoice issue invoice.json", "invoice list",
