@@ -215,5 +215,5 @@ const (
 
 	KnownStarters  = V9 // a CI job needs an identified starter to ask a second person, unless its workload says otherwise
 	PackageRunners = V9 // a tool call that can download an unrelated package has the effect other-task
-	RaisesByToken = V9 // a limit that a token sets keeps its temporary raises
+	RaisesByToken  = V9 // a limit that a token sets keeps its temporary raises
 )
