@@ -109,10 +109,12 @@ func TestGoApprovals(t *testing.T) {
 		t.Errorf("a retry with a new key: %v", err)
 	}
 	wantOutcome(api.Run(ctx, allowed, nil, flaky), creto.ApprovalExecuted)
+	_, err = api.Request(ctx, allowed)
+	wantOutcome(err, creto.ApprovalExecuted)
+	allowed.Key = ""
 	if p, err := api.Request(ctx, allowed); err != nil || p.Outcome != creto.ApprovalAllowed || p.ID != 0 || runs != 2 {
 		t.Errorf("Request = %+v, %v after %d runs; want allowed after 2", p, err, runs)
 	}
-	allowed.Key = ""
 	if err := api.Run(ctx, allowed, nil, flaky); err != nil || runs != 3 {
 		t.Errorf("a repeat without a key: got %v after %d runs, want 3 runs", err, runs)
 	}

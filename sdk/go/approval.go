@@ -52,7 +52,8 @@ type Opened struct {
 }
 
 // RequestApproval asks for an approval. Who decides, and by when, is said by the tenant's policy. A refusal with reason
-// not_needed means that the action may be done as it is. With a Key, such an action is not refused; Opened.Request is 0 instead.
+// not_needed means that the action may be done as it is. With a Key, such an action is not refused: it is recorded
+// as started and Opened.Request is 0, and a repeat gets a *NotApprovedError.
 // If a policy change has voided the Key's request, policy decides again, as in Approvals.Request.
 // A request with a Key or Supersedes needs a client that may read the agent's requests.
 func (a *Agent) RequestApproval(ctx context.Context, r Request, opts ...EventOption) (*Opened, error) {
@@ -151,6 +152,9 @@ func (a *Agent) submitRequest(ctx context.Context, r Request, body *kind.Request
 	if err != nil {
 		return nil, fmt.Errorf("read answer: %w", err)
 	}
+	if o.Claimed != nil { // nobody has to decide
+		o.Request = 0
+	}
 	return &Opened{Opened: o, Action: &body.Action, Result: out[0]}, nil
 }
 
@@ -163,6 +167,9 @@ func (a *Agent) reopen(ctx context.Context, request uint64, act *kind.Action, re
 	}
 	if found.Voided {
 		return nil, &voidedError{found}
+	}
+	if found.recorded() {
+		return nil, &NotApprovedError{found}
 	}
 	p := found.Detail.GetApproval()
 	if len(act.Parameters) == 0 {

@@ -72,7 +72,7 @@ const (
 
 // Approval is an approval request as its agent sees it.
 type Approval struct {
-	ID         uint64 // 0 with ApprovalAllowed, unless Run recorded the action
+	ID         uint64 // 0 with ApprovalAllowed, unless the action was recorded, as with a Key
 	Outcome    ApprovalOutcome
 	Suggested  json.RawMessage         // the parameters that an approver suggested
 	Response   string                  // the approver's reason, feedback or answer
@@ -116,10 +116,17 @@ func ApprovalReason(err error) kind.Reason {
 
 // Request evaluates policy for an action and opens a request if people must approve it. With the
 // same Key and action it returns the existing request, which is how a restarted agent resumes. An
-// action that policy allows is allowed each time; only Run records that it ran. If a policy change
+// action that policy allows is allowed once for its Key; a repeat gets a *NotApprovedError. If a policy change
 // has voided the existing request, policy decides again, and every repeat finds that same successor.
 func (a *Approvals) Request(ctx context.Context, r Request) (*Approval, error) {
-	p, _, err := a.request(ctx, r, "")
+	var execution string
+	if r.Key != "" {
+		execution = rand.Text()
+	}
+	p, _, err := a.request(ctx, r, execution)
+	if err == nil && p.recorded() && p.Outcome != ApprovalAllowed {
+		return nil, &NotApprovedError{p}
+	}
 	return p, err
 }
 
@@ -302,14 +309,14 @@ func (a *Approvals) Cancel(ctx context.Context, request uint64) error {
 // error is a *NotApprovedError.
 func (a *Approvals) Ask(ctx context.Context, resource, question, key string) (string, error) {
 	r := Request{Operation: "ask", Resource: resource, Parameters: map[string]string{"question": question}, Key: key}
-	p, err := a.Request(ctx, r)
+	p, _, err := a.request(ctx, r, "")
 	for err == nil && p.Outcome == ApprovalPending {
 		if p, err = a.await(ctx, p.ID, p, nil); err != nil || !p.Voided {
 			break
 		}
 		if err = a.endVoided(ctx, p); err == nil {
 			r.Key = successorKey(p)
-			p, err = a.Request(ctx, r)
+			p, _, err = a.request(ctx, r, "")
 		}
 	}
 	switch {

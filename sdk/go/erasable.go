@@ -2,6 +2,7 @@ package creto
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 
@@ -66,6 +67,9 @@ func (a *Agent) erasableBody(r Request, action *cretov1.ApprovalAction, plan *cr
 	body, arguments := r.body(act), []byte(action.GetParameters())
 	body.Call, body.Conversation = kind.CallDigest(r.CallID), kind.CallDigest(r.Conversation)
 	copy(body.Key[:], plan.GetKey())
+	if r.Key != "" {
+		rand.Read(body.Execution[:]) // never fails
+	}
 	attach := WithAddendum(arguments)
 	if r.Supersedes != 0 {
 		suggested := nhi.Addendum{Data: arguments}

@@ -36,7 +36,8 @@ func newApprovalRequestCmd(env *cmdenv.Env) *cobra.Command {
 account:NAME is resolved to account:ID before the request is signed.
 
 The tenant's policy sets the approvers and the deadline. If the policy allows the action without
-approval, no request is created and the exit code is 7.
+approval, no request is created and the exit code is 7. With --idempotency-key that happens only
+once: a repeat exits with 2.
 
 The parameters can be any JSON object up to 1 MiB. The log keeps only their salted digest, so they
 can be erased. The operation, the resource and --run are logged permanently.
@@ -77,7 +78,7 @@ code is 6 and the request stays open.`,
 				}
 				return await(c.Context(), env, cl, tenant, uint64(v.Request))
 			}
-			return asAgent(c.Context(), env, func(ctx context.Context, w *signing.Actor) error {
+			err = asAgent(c.Context(), env, func(ctx context.Context, w *signing.Actor) error {
 				r, err := w.RequestApproval(ctx, req)
 				if err != nil {
 					return err
@@ -91,12 +92,20 @@ code is 6 and the request stays open.`,
 				if err != nil {
 					return err
 				}
+				if r.Outcome == creto.ApprovalAllowed {
+					return finish(cl, api.Tenant(), cmdenv.OpenedView{})
+				}
 				p := r.Detail.GetApproval()
 				return finish(cl, api.Tenant(), cmdenv.OpenedView{
 					Request: cmdenv.Count(r.ID), ShortCode: p.GetShortCode(), Deadline: cmdenv.InstantNs(p.GetDeadlineNs()),
 					ActionDigest: cmdenv.HexOf(p.GetActionDigest()), Index: cmdenv.Count(r.ID),
 				})
 			})
+			if first, ok := errors.AsType[*creto.NotApprovedError](err); ok {
+				return &exit.Failure{Code: exit.Refused, Err: fmt.Errorf("this action was already allowed under this key, at index %d", first.Approval.ID),
+					Hints: []string{"to run it again, use a new --idempotency-key"}}
+			}
+			return err
 		},
 	}
 	f := c.Flags()
