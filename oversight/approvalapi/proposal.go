@@ -25,6 +25,8 @@ type proposal struct {
 	// A repeatable proposal repeats an allowed action only if that has the same execution.
 	repeatable bool
 	execution  nhi.Digest
+	// An exclusive proposal cannot share its key with other arguments that can run, or have run.
+	exclusive bool
 }
 
 func newProposal(agent nhi.ID, a *cretov1.ApprovalAction) (*proposal, error) {

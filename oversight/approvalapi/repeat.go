@@ -50,7 +50,7 @@ func (s *State) findRepeat(p *proposal, key nhi.Digest, supersedes uint64) (requ
 		return request, 0, nil
 	}
 	series, slot := oversight.Series(s.View, key, &p.bare)
-	var unknown uint64
+	var unknown, other uint64
 	var compared int
 	for i, request := range slices.Backward(series) {
 		if request == supersedes { // Apply cannot refuse an edit that changes nothing
@@ -69,9 +69,16 @@ func (s *State) findRepeat(p *proposal, key nhi.Digest, supersedes uint64) (requ
 			}
 		case p.hasArguments(stored):
 			return request, 0, nil
+		case p.exclusive && supersedes == 0 && s.holdsKey(request):
+			other = request
 		}
 	}
 	switch {
+	case other != 0:
+		return 0, 0, &Refusal{Outcome: verify.OutcomeConflict, Refusal: kind.Refusal{
+			Reason: kind.Reason(verify.OutcomeConflict.String()), Index: other,
+			Hint: fmt.Sprintf("request %d has this idempotency key with other arguments, and is open or may have run; if this is a different call, give it its own key", other),
+		}}
 	case unknown != 0:
 		// Anything that could tell a repeat from another call would also confirm a guess of the arguments.
 		return 0, 0, errErased(fmt.Sprintf(
@@ -98,4 +105,10 @@ func (s *State) hasExecution(request uint64, execution nhi.Digest) bool {
 func (s *State) mayHaveRun(request uint64) bool {
 	a, ok := oversight.GetApproval(s.View, request)
 	return !ok || a.Claim != 0 || a.Outcome() == "edited" || len(a.Restores) > 0
+}
+
+// holdsKey reports whether a request's action, or one that replaces it, has run or still can.
+func (s *State) holdsKey(request uint64) bool {
+	a, ok := oversight.GetApproval(s.View, request)
+	return s.mayHaveRun(request) || ok && (a.State == kind.StatePending || a.State == kind.StateApproved || a.Voided)
 }

@@ -43,6 +43,7 @@ func (s *Service) RequestApproval(ctx context.Context, req *cretov1.RequestAppro
 	if req.GetRepeatable() && r.body.Supersedes == 0 {
 		r.proposal.repeatable, r.proposal.execution = true, r.body.Execution
 	}
+	r.proposal.exclusive = req.GetExclusive()
 	if key := req.GetNewIdempotencyKey(); key != "" {
 		r.newKey = sha256.Sum256([]byte(key))
 	}
@@ -178,6 +179,7 @@ func (s *Service) PrepareApproval(ctx context.Context, req *cretov1.PrepareAppro
 	if err != nil {
 		return nil, err
 	}
+	p.exclusive = req.GetExclusive()
 	var key nhi.Digest
 	if text := req.GetIdempotencyKey(); text != "" {
 		key = sha256.Sum256([]byte(text))

@@ -12,6 +12,9 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/keyring"
 	"github.com/creto-systems/creto/ledger/ledgertest"
@@ -412,5 +415,25 @@ func TestErasableActionContinuesItsPlainForm(t *testing.T) {
 	}
 	if !w.describe(w.open(large)).GetAction().GetErasable() {
 		t.Error("a new request is not erasable")
+	}
+}
+
+func TestExclusiveKeyRefusesOtherArguments(t *testing.T) {
+	w := newWorld(t, level.Supported)
+	request := func(operation, arguments string) (*cretov1.RequestApprovalResponse, error) {
+		return w.RequestApproval(t.Context(), &cretov1.RequestApprovalRequest{
+			Tenant: w.Tenant[:], Action: erasable(operation, arguments), IdempotencyKey: "k", ExecutionId: rand.Text(), Exclusive: true,
+		})
+	}
+	pending := must(request("pay", `{"amount":900}`)).GetDetail().GetApproval().GetRequestId()
+	if _, err := request("pay", `{"amount":901}`); status.Code(err) != codes.AlreadyExists {
+		t.Errorf("beside a pending request: got %v, want a conflict", err)
+	}
+	if got := must(request("pay", `{"amount":900}`)).GetDetail().GetApproval().GetRequestId(); got != pending {
+		t.Errorf("a repeat: got request %d, want %d", got, pending)
+	}
+	must(w.CancelApproval(t.Context(), &cretov1.CancelApprovalRequest{Tenant: w.Tenant[:], RequestId: pending}))
+	if _, err := request("pay", `{"amount":901}`); err != nil {
+		t.Errorf("after a cancellation: %v", err)
 	}
 }

@@ -32,7 +32,7 @@ type Request struct {
 	TTL        time.Duration      // 0 = as long as the chains allow
 
 	// Key is an idempotency key, such as a tool call's ID. Repeating a request with the same key and
-	// action returns the first request.
+	// action returns the first request. Other Parameters are refused, unless that ended without running.
 	Key        string
 	Memory     []string // documents or memories that the agent relied on; shown as unverified
 	Checkpoint []byte   // state that the agent needs to resume; stored encrypted

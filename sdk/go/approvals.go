@@ -143,7 +143,7 @@ func (a *Approvals) request(ctx context.Context, r Request, execution string) (*
 		Tenant: a.tenant[:], Action: action, IdempotencyKey: cmp.Or(r.Key, rand.Text()), Reason: r.Reasoning, Memory: r.Memory,
 		Checkpoint: r.Checkpoint, TtlSeconds: uint32(r.TTL / time.Second), Supersedes: r.Supersedes,
 		ExecutionId: execution, CallId: r.CallID, Conversation: r.Conversation, Repeatable: execution == "",
-		WithCallToken: r.CallToken,
+		WithCallToken: r.CallToken, Exclusive: r.Key != "" && execution != "",
 	}
 	for _, q := range r.Reserve {
 		if !q.Account.IsZero() {

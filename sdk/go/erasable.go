@@ -50,7 +50,7 @@ func (a *Agent) prepare(ctx context.Context, r Request, action *cretov1.Approval
 		return &cretov1.PrepareApprovalResponse{Plain: r.Operation == meterkind.Raise}, nil
 	}
 	plan, err := cretov1.NewToolServiceClient(a.c.Client).PrepareApproval(ctx, &cretov1.PrepareApprovalRequest{
-		Tenant: a.c.Tenant[:], Agent: a.c.ID[:], Action: action, IdempotencyKey: r.Key, Supersedes: r.Supersedes,
+		Tenant: a.c.Tenant[:], Agent: a.c.ID[:], Action: action, IdempotencyKey: r.Key, Supersedes: r.Supersedes, Exclusive: true,
 	})
 	if code := status.Code(err); (code == codes.PermissionDenied || code == codes.NotFound) && ApprovalReason(err) != kind.ReasonTooMany {
 		return nil, fmt.Errorf("a request with an idempotency key, or after an edit, needs credentials that can read the agent's requests, such as its own token: %w", err)

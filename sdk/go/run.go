@@ -114,7 +114,7 @@ type Execution struct {
 // approver suggests other parameters, Run requests those, so fn must use Execution.Parameters.
 // answer may be nil.
 //
-// Among all calls with the same Key and action, fn runs at most once, with or without an approval,
+// Among all calls with the same Key, Operation, Resource and Run, fn runs at most once, with or without an approval,
 // even if it returned an error. An action that needs no approval is recorded and reported too. After
 // a restore of the cluster, Run waits for the request to be approved again.
 //

@@ -203,6 +203,9 @@ type RequestApprovalRequest struct {
 	WithCallToken bool `protobuf:"varint,15,opt,name=with_call_token,json=withCallToken,proto3" json:"with_call_token,omitempty"`
 	// Ignored.
 	SeparateAudience bool `protobuf:"varint,16,opt,name=separate_audience,json=separateAudience,proto3" json:"separate_audience,omitempty"`
+	// If true, the key names one call. Other parameters are refused with the reason conflict, unless the
+	// earlier request has ended without running. It has no effect with supersedes.
+	Exclusive bool `protobuf:"varint,17,opt,name=exclusive,proto3" json:"exclusive,omitempty"`
 	// Alternative to tenant: the ID as printed by the CLI.
 	TenantText    string `protobuf:"bytes,101,opt,name=tenant_text,json=tenantText,proto3" json:"tenant_text,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -347,6 +350,13 @@ func (x *RequestApprovalRequest) GetWithCallToken() bool {
 func (x *RequestApprovalRequest) GetSeparateAudience() bool {
 	if x != nil {
 		return x.SeparateAudience
+	}
+	return false
+}
+
+func (x *RequestApprovalRequest) GetExclusive() bool {
+	if x != nil {
+		return x.Exclusive
 	}
 	return false
 }
@@ -2996,7 +3006,7 @@ const file_creto_v1_approval_proto_rawDesc = "" +
 	"\x13ApprovalReservation\x12#\n" +
 	"\bcurrency\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x18\x10R\bcurrency\x12\x1d\n" +
 	"\x05meter\x18\x02 \x01(\tB\a\xbaH\x04r\x02\x18@R\x05meter\x12\x1f\n" +
-	"\x06amount\x18\x03 \x01(\tB\a\xbaH\x04r\x02\x18@R\x06amount\"\xfa\x05\n" +
+	"\x06amount\x18\x03 \x01(\tB\a\xbaH\x04r\x02\x18@R\x06amount\"\x98\x06\n" +
 	"\x16RequestApprovalRequest\x12\x1f\n" +
 	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x128\n" +
 	"\x06action\x18\x02 \x01(\v2\x18.creto.v1.ApprovalActionB\x06\xbaH\x03\xc8\x01\x01R\x06action\x123\n" +
@@ -3022,7 +3032,8 @@ const file_creto_v1_approval_proto_rawDesc = "" +
 	"repeatable\x128\n" +
 	"\x13new_idempotency_key\x18\x0e \x01(\tB\b\xbaH\x05r\x03(\x80\x04R\x11newIdempotencyKey\x12&\n" +
 	"\x0fwith_call_token\x18\x0f \x01(\bR\rwithCallToken\x12+\n" +
-	"\x11separate_audience\x18\x10 \x01(\bR\x10separateAudience\x12(\n" +
+	"\x11separate_audience\x18\x10 \x01(\bR\x10separateAudience\x12\x1c\n" +
+	"\texclusive\x18\x11 \x01(\bR\texclusive\x12(\n" +
 	"\vtenant_text\x18e \x01(\tB\a\xbaH\x04r\x02\x18\x1aR\n" +
 	"tenantText\"\x9c\x01\n" +
 	"\x17RequestApprovalResponse\x12\x18\n" +

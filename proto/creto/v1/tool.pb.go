@@ -324,8 +324,10 @@ type PrepareApprovalRequest struct {
 	// Optional. As in RequestApprovalRequest.
 	IdempotencyKey string `protobuf:"bytes,4,opt,name=idempotency_key,json=idempotencyKey,proto3" json:"idempotency_key,omitempty"`
 	Supersedes     uint64 `protobuf:"varint,5,opt,name=supersedes,proto3" json:"supersedes,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// As in RequestApprovalRequest.
+	Exclusive     bool `protobuf:"varint,6,opt,name=exclusive,proto3" json:"exclusive,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *PrepareApprovalRequest) Reset() {
@@ -391,6 +393,13 @@ func (x *PrepareApprovalRequest) GetSupersedes() uint64 {
 		return x.Supersedes
 	}
 	return 0
+}
+
+func (x *PrepareApprovalRequest) GetExclusive() bool {
+	if x != nil {
+		return x.Exclusive
+	}
+	return false
 }
 
 type PrepareApprovalResponse struct {
@@ -498,7 +507,7 @@ const file_creto_v1_tool_proto_rawDesc = "" +
 	"unaccepted\x12\x1b\n" +
 	"\town_login\x18\n" +
 	" \x01(\bR\bownLogin\x12\x10\n" +
-	"\x03run\x18\v \x01(\x04R\x03run\"\xe5\x01\n" +
+	"\x03run\x18\v \x01(\x04R\x03run\"\x83\x02\n" +
 	"\x16PrepareApprovalRequest\x12\x1f\n" +
 	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12\x1d\n" +
 	"\x05agent\x18\x02 \x01(\fB\a\xbaH\x04z\x02h\x10R\x05agent\x128\n" +
@@ -506,7 +515,8 @@ const file_creto_v1_tool_proto_rawDesc = "" +
 	"\x0fidempotency_key\x18\x04 \x01(\tB\b\xbaH\x05r\x03(\x80\x04R\x0eidempotencyKey\x12\x1e\n" +
 	"\n" +
 	"supersedes\x18\x05 \x01(\x04R\n" +
-	"supersedes\"t\n" +
+	"supersedes\x12\x1c\n" +
+	"\texclusive\x18\x06 \x01(\bR\texclusive\"t\n" +
 	"\x17PrepareApprovalResponse\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\x04R\trequestId\x12\x10\n" +

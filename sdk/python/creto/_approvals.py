@@ -44,6 +44,8 @@ class Caller:
     """If False, the call is paused, so an allowed successor is recorded later, where it runs."""
     repeatable: bool = False
     """The key names no call, only a scope in which calls share an approval. Allowed ones all run."""
+    exclusive: bool = False
+    """The application chose the key, so it names one call whatever the arguments."""
     abandoned: bool = False
     """This process reported the key's allowed action as failed without starting it."""
 
@@ -114,7 +116,7 @@ class Approvals(Operations):
             call_token: Needed if `claim_approval` will ask for a call token. It implies `record`.
         """
         record = call_token or (idempotency_key is not None if record is None else record)
-        caller = _caller or Caller()
+        caller = _caller or Caller(exclusive=record and idempotency_key is not None)
         self._check_can_request()
         values.text("operation", operation, 1, 64)
         arguments = _arguments(parameters)
@@ -163,6 +165,7 @@ class Approvals(Operations):
             "repeatable": caller.repeatable or not record,
             "new_idempotency_key": values.text("new_idempotency_key", new_idempotency_key, 0, 512),
             "with_call_token": call_token,
+            "exclusive": caller.exclusive,
         }
         with _idempotent(idempotency_key) as key:
             body["idempotency_key"] = key

@@ -82,7 +82,7 @@ def require_approval(operation: Any = None, /, **options: Unpack[Options]) -> An
         client: A Client or AsyncClient. Default: one configured by the environment at each call.
         resource, run, reason: As in `request_approval`. Each is a string, or a function that
             takes the arguments as a dict.
-        idempotency_key: Likewise. Calls with the same key and arguments run at most once, with or
+        idempotency_key: Likewise. Calls with the same key run at most once, with or
             without an approval, even if the first one raised. By default each call is a new request.
         amounts: The units of arguments that are money, such as "amount: EUR, scale 2". Approvers
             see them as unverified, beside the raw values. A rule's @amount overrides them.
@@ -402,6 +402,7 @@ class Gate:
                 owns=lambda found: checkpoint is None or call.origin.matches(found.checkpoint()),
                 runs_call=not call.paused,
                 repeatable=call.origin.repeatable,
+                exclusive=call.has_own_key,
                 abandoned=call.abandoned,
             ),
         )

@@ -86,7 +86,7 @@ export class ToolApprovals<T extends Tools> {
         operation: name, idempotencyKey: (_input, call) => `ai/${position(call)}`,
         ...options.tools?.[name] as ToolOptions<object> | undefined,
         conversation: hasOwnKey ? undefined : conversation, callId: (_input, call) => call.toolCallId,
-      });
+      }, !hasOwnKey);
       this.#gates.set(name, gate);
       if (hasOwnKey) this.#ownKeys.add(name);
       wrapped[name] = { ...tool, execute: (...args: Args) => this.#execute(gate, args) };

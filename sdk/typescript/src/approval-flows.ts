@@ -8,7 +8,7 @@ import {
 import type {
   Approval, AskHumanOptions, AwaitApprovalOptions, Claim, ClaimApprovalOptions, RequestApprovalOptions, RequireApprovalOptions,
 } from "./approval-types.js";
-import { FIND_ONLY, hasKind, ignoreEnded, isWaiting, PAUSED } from "./approvals.js";
+import { FIND_ONLY, hasKind, ignoreEnded, isWaiting, PAUSED, SHARED_KEY } from "./approvals.js";
 import { ConfigurationError, ConflictError, DeniedError, InvalidRequestError, NotFoundError } from "./errors.js";
 import { AWAIT_OPTIONS, checkOptions, WRITE_OPTIONS } from "./options.js";
 import { escapeNames, restoreTypes, toArguments } from "./parameters.js";
@@ -44,7 +44,7 @@ export interface Gate<Args, Result> {
 }
 
 export function createGate<Args extends [object, ...unknown[]], Result>(
-  client: ApprovalClient, fn: (...args: Args) => Result, options: RequireApprovalOptions<Args>,
+  client: ApprovalClient, fn: (...args: Args) => Result, options: RequireApprovalOptions<Args>, sharesKeys = false,
 ): Gate<Args, Result> {
   if (typeof fn !== "function") throw new InvalidRequestError("requireApproval takes a function");
   checkOptions(options, {
@@ -64,6 +64,7 @@ export function createGate<Args extends [object, ...unknown[]], Result>(
       resource: derive("resource"), run: derive("run"), reason: derive("reason"),
       memory: options.amounts ? [`creto:amount:${options.amounts}`] : undefined,
       idempotencyKey: scopeKey(derive("idempotencyKey"), origin.conversation), ttlSeconds, record: true, ...origin,
+      ...sharesKeys && { [SHARED_KEY]: true },
     };
     return { origin, request };
   }

@@ -34,6 +34,8 @@ const unclaimed = new WeakMap<Approval, Fields>();
 export const FIND_ONLY = Symbol("find only");
 /** Likewise: the call is paused, so an allowed successor is recorded later, where it runs. */
 export const PAUSED = Symbol("paused");
+/** Likewise: the key is the adapter's, and calls with other arguments can share it. */
+export const SHARED_KEY = Symbol("shared key");
 
 /** A request's body, and the result if policy allows the action. */
 interface Posting {
@@ -79,7 +81,7 @@ export class Approvals {
       body: {
         ...body, ...toOrigin(options), idempotency_key: key, action: toAction(allowed, text, true),
         execution_id: record ? randomUUID() : "", repeatable: !record,
-        with_call_token: options.callToken,
+        with_call_token: options.callToken, exclusive: record && !(SHARED_KEY in options),
       },
     };
     return FIND_ONLY in options ? this.#findLatest(call, posting) : this.#postLatest(call, posting, PAUSED in options);
