@@ -165,7 +165,8 @@ func TestBudgetAdministration(t *testing.T) {
 	b.want(b.bot.token, "POST /reservations/"+held["reservation_id"]+"/settle", `{"amount": "1"}`, 200, "released=4.00")
 
 	// A tenant's own meter of the same name is never read as money.
-	b.byAuthority(meterkind.MeterDefine, &meterkind.MeterBody{Name: "cost_usd", Version: 1, Unit: "cent", Scale: meterkind.MoneyScale, Aggregation: meterkind.Sum})
+	b.want(b.admin.token, "DELETE "+budgetsOf(b.Tenant)+"?currency=USD&period=7d", "", 200)
+	b.byAuthority(meterkind.MeterDefine, &meterkind.MeterBody{Name: "cost_usd", Version: 1, Unit: "cent", Aggregation: meterkind.Sum})
 	b.want(b.bot.token, "GET /budgets", "", 200, "budgets.#=1", "budgets.0.currency=EUR")
 	b.want(b.admin.token, "PUT "+path, five, 409)
 	b.want(b.bot.token, "POST /reservations", reservation("c", "1", "USD"), 409)

@@ -30,7 +30,7 @@ func ParseBook(text []byte) (*price.Book, error) {
 }
 
 // CheckNewBook refuses a book with a value that has two readings, a key without a value, or a price
-// without a unit for a meter with a scale. Only an error of meters is no *price.BookError.
+// in another unit than its meter's, or without one for a meter with a scale. Only an error of meters is no *price.BookError.
 func CheckNewBook(text []byte, meters limits.Catalog) error {
 	book, doc, err := parseBook(text, yamlfile.Decimals(), yamlfile.Count("per", "up_to", "units", "divide", "multiply"), yamlfile.Name("where"), yamlfile.Text("id"))
 	if err != nil {
@@ -41,19 +41,23 @@ func CheckNewBook(text []byte, meters limits.Catalog) error {
 			return asBookError(doc.ErrorAt(key, "give this key a value, or remove it"))
 		}
 	}
-	checked := map[string]bool{}
+	checked := map[[2]string]bool{}
 	for i, c := range book.Charges {
-		if c.Unit != "" || checked[c.Meter] || kind.CheckMeter(c.Meter) != nil {
+		if checked[[2]string{c.Meter, c.Unit}] || kind.CheckMeter(c.Meter) != nil {
 			continue
 		}
-		checked[c.Meter] = true
+		checked[[2]string{c.Meter, c.Unit}] = true
 		m, err := meters(c.Meter)
 		if err != nil {
 			return err
 		}
 		unit, scale := m.Definition.GetUnit(), int(m.Definition.GetScale())
+		isTenants := m.Definition.GetName() != "" // a tenant can redefine one of limits.StandardMeters
 		switch {
-		case scale == 0:
+		case c.Unit != "" && c.Unit != unit && isTenants:
+			return asBookError(doc.ErrorAt(fmt.Sprintf("charges[%d].unit", i), fmt.Sprintf(
+				"meter %s counts in %q; write that unit, and use `per` or `convert` for a price per %s", c.Meter, unit, c.Unit)))
+		case c.Unit != "" || scale == 0:
 		case c.FromTable:
 			return asBookError(doc.ErrorAt("model_table", fmt.Sprintf("meter %s has a scale; price it in a charge with `unit: %s`", c.Meter, unit)))
 		default:

@@ -16,18 +16,20 @@ import (
 )
 
 // CheckScale is the edge's check of a meter's definition. A quota, and a price without a unit, are in
-// stored integers, so another scale would multiply them.
+// stored integers, so another scale or unit would change them. A price in another unit would price nothing.
 func CheckScale(v ledger.View, ev *nhi.Event) error {
 	next, err := kind.DecodeMeterBody(ev.Body)
 	if err != nil {
 		return err
 	}
-	if old, _ := catalog.Lookup(v, next.Name, versions.Latest); old.Scale == next.Scale {
+	old, _ := catalog.Lookup(v, next.Name, versions.Latest)
+	rescales, changesUnit := old.Scale != next.Scale, old.Unit != "" && old.Unit != next.Unit
+	if !rescales && !changesUnit {
 		return nil
 	}
 	if account, ok := meter.AccountWithQuota(v, next.Name); ok {
-		return fmt.Errorf("account %s has a quota on meter %s, so scale %d would change its limit; "+
-			"use a new meter, or remove the meter's quotas and set them again afterward", account, next.Name, next.Scale)
+		return fmt.Errorf("account %s has a quota on meter %s, so another scale or unit would change its limit; "+
+			"use a new meter, or remove the meter's quotas and set them again afterward", account, next.Name)
 	}
 	for _, hash := range latestBooks(v) {
 		text, _ := billing.BookText(v, hash)
@@ -35,9 +37,15 @@ func CheckScale(v ledger.View, ev *nhi.Event) error {
 		if err != nil {
 			continue // the cluster has only its hash
 		}
-		if slices.ContainsFunc(book.Charges, func(c price.Charge) bool { return c.Meter == next.Name && c.Unit == "" }) {
-			return fmt.Errorf("a price book prices meter %s without a unit, so scale %d would change its price; "+
-				"first publish and approve a version whose charges have `unit: %s`", next.Name, next.Scale, next.Unit)
+		for _, c := range book.Charges {
+			switch {
+			case c.Meter != next.Name:
+			case rescales && c.Unit == "":
+				return fmt.Errorf("a price book prices meter %s without a unit, so scale %d would change its price; "+
+					"first publish and approve a version whose charges have `unit: %s`", next.Name, next.Scale, next.Unit)
+			case changesUnit && c.Unit == old.Unit:
+				return fmt.Errorf("a price book prices meter %s per %s; to count in %s, use a new meter", next.Name, old.Unit, next.Unit)
+			}
 		}
 	}
 	return nil

@@ -1,6 +1,7 @@
 package meter
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strconv"
@@ -128,6 +129,25 @@ func explainScales(ctx context.Context, env *cmdenv.Env, cl *creto.Client, tenan
 		}
 		if m.Definition.GetScale() > 0 && env.Currency(m.Name) == "" { // the table shows money as money
 			env.Infof("%s has scale %d: the limit %d (%s) is %s, and %s remain", m.Name, m.Definition.GetScale(), c.GetLimit(), c.GetPeriod(), m.InUnit(c.GetLimit()), m.InUnit(c.GetRemaining()))
+		}
+	}
+}
+
+// explainSums says, beside a table of sums, what the integers of each scaled meter count. filter is the
+// query's only meter, or empty.
+func explainSums(ctx context.Context, env *cmdenv.Env, cl *creto.Client, tenant nhi.ID, filter string, rows []*cretov1.UsageRow) {
+	if env.Settings.Quiet || env.Settings.Output != "table" {
+		return
+	}
+	seen := map[string]bool{"": true}
+	for _, row := range rows {
+		name := cmp.Or(row.GetMeter(), filter)
+		if seen[name] {
+			continue
+		}
+		seen[name] = true
+		if m, err := limits.ReadMeter(ctx, cl, tenant, name); err == nil && m.Definition.GetScale() > 0 && env.Currency(name) == "" {
+			env.Infof("the sums of %s count %s each: %d is %s", name, m.InUnit(1), row.GetSum(), m.InUnit(row.GetSum()))
 		}
 	}
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/genai"
 	"github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
@@ -236,6 +237,7 @@ A negative amount counts as an event of amount 0. "creto meter query" subtracts 
 					req.ToTimeNs = now.Truncate(time.Hour).Add(time.Hour).UnixNano()
 				}
 				r, err = creto.Answer(ctx, cl, cretov1.NewMeterServiceClient(cl).StreamUsage, req, progress)
+				explainSums(ctx, env, cl, nhi.ID(tenant), o.meter, r.GetRows())
 				return err
 			})
 			if err != nil {
