@@ -193,7 +193,7 @@ func TestStoppedCluster(t *testing.T) {
 		"stripe problems", "stripe resolve 1.0", "usage tree --meter tokens",
 		"inference register --authority human.key", "inference calls", "inference resolve 1 --unbilled", "inference proof 1 --wait 0", "inference reconcile bill.csv",
 		"usage reverse 1 --reason wrong", "usage cost --book book.yaml", "usage prove --book book.yaml --out cost-proof", "usage statement 2026-01",
-		"account close " + id, "account reopen " + id, "account move " + id + " --to " + strings.Repeat("b", 25) + "y", "diff -f wanted", "apply -f wanted --yes", "export -f files",
+		"workload starters ci", "account close " + id, "account reopen " + id, "account move " + id + " --to " + strings.Repeat("b", 25) + "y", "diff -f wanted", "apply -f wanted --yes", "export -f files",
 		"quota share " + id + "/tokens/month " + id + " 1", "quota grant " + id + "/tokens/month +1 --expires 2100-01-01 --reason x", "quota raise " + id + "/tokens/month +1 --for 4h --reason x",
 		"quota request " + id + "/tokens/month +1 --for 4h --reason x", "event forward --kafka 127.0.0.1:1 --topic x --cursor c",
 		"cluster ca status", "usage add tokens=1", "usage query", "usage watch", "quota watch", "cluster join --join-token-file token --dir new-node --addr " + r.GRPC[0] + " --ca " + r.CA,

@@ -67,7 +67,7 @@ func (s *Service) Exchange(ctx context.Context, tenant nhi.ID, jwt string) (*acc
 		}
 		g.Agent, g.Account, g.AgentName = b.Body.Agent, b.Body.Account, state.Name(b.Body.Agent)
 		g.InferenceURL = signin.Rules(state.View).InferenceURL
-		started = jobOf(state, b.Body.Name, identity)
+		started = jobOf(state, b, identity)
 		return nil
 	})
 	if err != nil {

@@ -4,6 +4,8 @@ import (
 	"context"
 	"crypto/rand"
 	"encoding/json"
+	"math"
+	"slices"
 	"strings"
 
 	"github.com/creto-systems/creto/access/accessapi"
@@ -37,8 +39,8 @@ type job struct {
 }
 
 // jobOf returns the job behind a JWT, or nil if nobody starts such a workload.
-func jobOf(state accessapi.State, name string, identity workload.Identity) *job {
-	settings := workload.GetStarters(state.View, name)
+func jobOf(state accessapi.State, b *workload.Binding, identity workload.Identity) *job {
+	settings := workload.GetStarters(state.View, b.Body.Name)
 	first := func(claims ...string) string {
 		for _, claim := range claims {
 			if text := identity.Claim(claim); text != "" {
@@ -56,26 +58,35 @@ func jobOf(state accessapi.State, name string, identity workload.Identity) *job 
 	}
 	claims := JobClaims{Claims: cijob.Claims{User: user, Repository: first("repository", "project_path"), Run: first("run_id", "pipeline_id")}}
 	claims.Commit = first("sha")
-	return newJob(state, settings, claims)
+	return newJob(state, b, claims)
 }
 
-func newJob(state accessapi.State, settings *workload.Starters, claims JobClaims) *job {
+// newJob uses the maps of all the agent's bindings for the issuer, because each event can have its own binding.
+func newJob(state accessapi.State, b *workload.Binding, claims JobClaims) *job {
 	j := &job{claims: claims}
+	for _, other := range workload.List(state.View, "", math.MaxInt) {
+		if other.Body.Agent == b.Body.Agent && other.Body.Selector.Issuer == b.Body.Selector.Issuer {
+			j.addMapped(state, workload.GetStarters(state.View, other.Body.Name))
+		}
+	}
+	return j
+}
+
+func (j *job) addMapped(state accessapi.State, settings *workload.Starters) {
 	people := settings.Body.People
 	if len(people) == 0 {
-		return j
+		return
 	}
 	var users []string
 	if json.Unmarshal(state.Addendum(settings.Index, settings.Body.Users), &users) != nil || len(users) != len(people) {
 		j.mapErased = true
-		return j
+		return
 	}
 	for i, user := range users {
-		if strings.EqualFold(user, claims.User) { // as on GitHub and GitLab
+		if strings.EqualFold(user, j.claims.User) && !slices.Contains(j.mapped, people[i]) { // as on GitHub and GitLab
 			j.mapped = append(j.mapped, people[i])
 		}
 	}
-	return j
 }
 
 // starters returns the people who may have started a job. If a name fits several, all are barred.
@@ -117,5 +128,5 @@ func lastUnidentified(state accessapi.State, b *workload.Binding) (*job, uint64)
 	if claims == nil { // erased, so nobody could correct it
 		return nil, 0
 	}
-	return newJob(state, workload.GetStarters(state.View, b.Body.Name), ParseJobClaims(claims)), index
+	return newJob(state, b, ParseJobClaims(claims)), index
 }

@@ -19,8 +19,11 @@ func adminCommands(t *testing.T, c *company) {
 	o.edit(t, "{name: research,", "{name: research, workloads: [{name: config, owner: mia@example.com, claims: {repository_id: 9, event_name: push}}],")
 	o.edit(t, "admins:", "proposers: [config]\nadmins:")
 	o.creto(t, "setup", "creto.yaml", "--yes")
+	// The map of CI users covers each of an agent's bindings.
+	admin.change(t, "workload bind config --name by-hand --claim repository_id=9 --claim event_name=workflow_dispatch --issuer "+githubIssuer+" --audience "+c.url)
+	admin.change(t, "workload starters by-hand --user octo-lead="+address(admin.name))
 	job := c.newJob(t, "config-job", jwt.MapClaims{
-		"repository_id": "9", "event_name": "push", "repository": "acme/config", "sha": "4f2a9c1", "actor": admin.name,
+		"repository_id": "9", "event_name": "push", "repository": "acme/config", "sha": "4f2a9c1", "actor": "octo-lead",
 	})
 	job.write(t, "quotas.yaml", "accounts:\n  research: {type: team}\nquotas:\n  - {account: research, meter: refunds, period: day, limit: 800}\n")
 	r := job.send(t, "apply")
@@ -29,6 +32,7 @@ func adminCommands(t *testing.T, c *company) {
 		"|Repository|acme/config|Commit|4f2a9c1|Started by|"+address(admin.name), "You started this CI job.")
 	r.wantEnd(t, 0)
 	job.wantApplied(t)
+	admin.change(t, "workload unbind by-hand")
 
 	admin.creto(t, "audit", "controls", "--out", "record")
 	wantRows(t, admin.path("record/changes.csv"), "author change",
