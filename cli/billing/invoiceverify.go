@@ -69,6 +69,10 @@ release computed a wrong amount. Unchecked inputs do not change the exit code.`,
 			}
 			view := viewInvoice(args[0], r.Invoice, r.BookStatus, r.State)
 			view.Unchecked = r.Unverified
+			pdf := strings.TrimSuffix(args[0], filepath.Ext(args[0])) + ".pdf"
+			if _, err := os.Stat(pdf); err == nil {
+				view.Unchecked = append(view.Unchecked, pdf+", which is only a rendering; compare its figures with these")
+			}
 			if !r.Wrong {
 				return env.PrintObject(view)
 			}

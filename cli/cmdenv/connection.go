@@ -88,7 +88,7 @@ func (s *Settings) explainNoAccess(ctx context.Context, c *creto.Client, err err
 	}
 	return &exit.Failure{Code: exit.NotFound, Err: noAccessError{err, tenant}, Hints: []string{
 		"check the tenant, token and certificate with `creto config print`",
-		"an administrator can check the token with `creto token list`, renew an agent with `creto agent renew`, and grant a role with `creto role set`",
+		"an administrator can renew an agent with `creto agent renew`, replace a read token with `creto token create --role ROLE`, and grant a role with `creto role set`",
 		"a registrar or tenant admin replaces an expired connection token with `creto token create --identity NAME`, over another administrator's connection; " +
 			"see docs/runbooks/access-expires.md",
 	}}

@@ -22,7 +22,7 @@ func streamBreaks(t *testing.T, c *company) {
 		t.Fatalf("want a stream that breaks off, got %s", broken)
 	}
 	expect.Until(t, "the call is unresolved", func() bool {
-		return strings.TrimSpace(ada.creto(t, "inference", "calls", "--unresolved", "-q")) == broken.callID
+		return strings.TrimSpace(ada.try(t, "inference", "calls", "--unresolved", "-q").stdout) == broken.callID
 	})
 }
 
