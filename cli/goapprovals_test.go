@@ -123,8 +123,11 @@ func TestGoApprovals(t *testing.T) {
 	const request = "approval request pay invoice:7 --agent bot -q --idempotency-key cli --params"
 	const params, edit = `{"amount":900,"purpose":null,"rate":0.50}`, `{"amount":800,"purpose_":"x","purpose":1.50}`
 	first := cli(request, params)
-	if other, again := cli(request, `{"amount":901}`), cli(request, params); other == first || again != first {
-		t.Errorf("got request %s for other parameters and %s for a repeat of request %s", other, again, first)
+	if again := cli(request, params); again != first {
+		t.Errorf("got request %s for a repeat of request %s", again, first)
+	}
+	if _, err := api.Request(ctx, pay("cli", 901)); creto.ApprovalReason(err) != "conflict" {
+		t.Errorf("other parameters under the key: got %v, want a conflict", err)
 	}
 	if got := open(creto.Request{Operation: "pay", Resource: "invoice:7", Parameters: json.RawMessage(params), Key: "cli"}); got != first {
 		t.Errorf("the token's repeat is request %s, want %s", got, first)
