@@ -391,7 +391,8 @@ def test_langgraph_keeps_the_requests_of_calls_that_run_again(cluster, bot, clie
 
 def test_langgraph_keeps_a_request_with_the_applications_key(cluster, bot):
     run = LangGraph("plain")
-    pay = creto.langgraph.require_approval(idempotency_key="invoice")(run.function())
+    gate = creto.langgraph.require_approval(idempotency_key=lambda args: f"bill-{args['amount']}")
+    pay = gate(run.function())
     for amounts in ([900], [5], [], [900]):
         run.plan(amounts)
         run.graph(pay).invoke({"messages": [("user", "pay")]}, run.thread)
