@@ -480,8 +480,10 @@ type ListTokensResponse struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Tokens []*Token               `protobuf:"bytes,1,rep,name=tokens,proto3" json:"tokens,omitempty"`
 	// Empty on the last page.
-	NextCursor    string    `protobuf:"bytes,2,opt,name=next_cursor,json=nextCursor,proto3" json:"next_cursor,omitempty"`
-	Read          *ReadInfo `protobuf:"bytes,3,opt,name=read,proto3" json:"read,omitempty"`
+	NextCursor string    `protobuf:"bytes,2,opt,name=next_cursor,json=nextCursor,proto3" json:"next_cursor,omitempty"`
+	Read       *ReadInfo `protobuf:"bytes,3,opt,name=read,proto3" json:"read,omitempty"`
+	// All of the tenant's read tokens, on the last page. A member gets none.
+	ReadTokens    []*ReadToken `protobuf:"bytes,4,rep,name=read_tokens,json=readTokens,proto3" json:"read_tokens,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -537,6 +539,93 @@ func (x *ListTokensResponse) GetRead() *ReadInfo {
 	return nil
 }
 
+func (x *ListTokensResponse) GetReadTokens() []*ReadToken {
+	if x != nil {
+		return x.ReadTokens
+	}
+	return nil
+}
+
+// ReadToken belongs to no identity, and makes the calls that its roles allow.
+type ReadToken struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// SHA-256 of the token.
+	Id    []byte   `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Roles []string `protobuf:"bytes,2,rep,name=roles,proto3" json:"roles,omitempty"`
+	// 0 if it never expires.
+	UntilNs      int64  `protobuf:"varint,3,opt,name=until_ns,json=untilNs,proto3" json:"until_ns,omitempty"`
+	CreatedIndex uint64 `protobuf:"varint,4,opt,name=created_index,json=createdIndex,proto3" json:"created_index,omitempty"`
+	// live or expired.
+	Status        string `protobuf:"bytes,5,opt,name=status,proto3" json:"status,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReadToken) Reset() {
+	*x = ReadToken{}
+	mi := &file_creto_v1_gateway_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReadToken) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReadToken) ProtoMessage() {}
+
+func (x *ReadToken) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_gateway_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReadToken.ProtoReflect.Descriptor instead.
+func (*ReadToken) Descriptor() ([]byte, []int) {
+	return file_creto_v1_gateway_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *ReadToken) GetId() []byte {
+	if x != nil {
+		return x.Id
+	}
+	return nil
+}
+
+func (x *ReadToken) GetRoles() []string {
+	if x != nil {
+		return x.Roles
+	}
+	return nil
+}
+
+func (x *ReadToken) GetUntilNs() int64 {
+	if x != nil {
+		return x.UntilNs
+	}
+	return 0
+}
+
+func (x *ReadToken) GetCreatedIndex() uint64 {
+	if x != nil {
+		return x.CreatedIndex
+	}
+	return 0
+}
+
+func (x *ReadToken) GetStatus() string {
+	if x != nil {
+		return x.Status
+	}
+	return ""
+}
+
 // Token lets a caller without a key act for one agent or service.
 type Token struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -559,14 +648,16 @@ type Token struct {
 	// The earlier of until_ns and the delegation's expiry.
 	EffectiveUntilNs int64 `protobuf:"varint,10,opt,name=effective_until_ns,json=effectiveUntilNs,proto3" json:"effective_until_ns,omitempty"`
 	// Cause and fix, if the identity or the delegation has ended the token.
-	Reason        string `protobuf:"bytes,11,opt,name=reason,proto3" json:"reason,omitempty"`
+	Reason string `protobuf:"bytes,11,opt,name=reason,proto3" json:"reason,omitempty"`
+	// When it was created. 0 if the node no longer has that event.
+	CreatedNs     int64 `protobuf:"varint,12,opt,name=created_ns,json=createdNs,proto3" json:"created_ns,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_creto_v1_gateway_proto_msgTypes[7]
+	mi := &file_creto_v1_gateway_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -578,7 +669,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_gateway_proto_msgTypes[7]
+	mi := &file_creto_v1_gateway_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -591,7 +682,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_creto_v1_gateway_proto_rawDescGZIP(), []int{7}
+	return file_creto_v1_gateway_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Token) GetId() []byte {
@@ -671,6 +762,13 @@ func (x *Token) GetReason() string {
 	return ""
 }
 
+func (x *Token) GetCreatedNs() int64 {
+	if x != nil {
+		return x.CreatedNs
+	}
+	return 0
+}
+
 var File_creto_v1_gateway_proto protoreflect.FileDescriptor
 
 const file_creto_v1_gateway_proto_rawDesc = "" +
@@ -717,12 +815,20 @@ const file_creto_v1_gateway_proto_rawDesc = "" +
 	"\x11ListTokensRequest\x12\x1f\n" +
 	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12%\n" +
 	"\tpage_size\x18\x02 \x01(\rB\b\xbaH\x05*\x03\x18\xe8\aR\bpageSize\x12 \n" +
-	"\x06cursor\x18\x03 \x01(\tB\b\xbaH\x05r\x03\x18\x80\x02R\x06cursor\"\x86\x01\n" +
+	"\x06cursor\x18\x03 \x01(\tB\b\xbaH\x05r\x03\x18\x80\x02R\x06cursor\"\xbc\x01\n" +
 	"\x12ListTokensResponse\x12'\n" +
 	"\x06tokens\x18\x01 \x03(\v2\x0f.creto.v1.TokenR\x06tokens\x12\x1f\n" +
 	"\vnext_cursor\x18\x02 \x01(\tR\n" +
 	"nextCursor\x12&\n" +
-	"\x04read\x18\x03 \x01(\v2\x12.creto.v1.ReadInfoR\x04read\"\xb9\x02\n" +
+	"\x04read\x18\x03 \x01(\v2\x12.creto.v1.ReadInfoR\x04read\x124\n" +
+	"\vread_tokens\x18\x04 \x03(\v2\x13.creto.v1.ReadTokenR\n" +
+	"readTokens\"\x89\x01\n" +
+	"\tReadToken\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\fR\x02id\x12\x14\n" +
+	"\x05roles\x18\x02 \x03(\tR\x05roles\x12\x19\n" +
+	"\buntil_ns\x18\x03 \x01(\x03R\auntilNs\x12#\n" +
+	"\rcreated_index\x18\x04 \x01(\x04R\fcreatedIndex\x12\x16\n" +
+	"\x06status\x18\x05 \x01(\tR\x06status\"\xd8\x02\n" +
 	"\x05Token\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\fR\x02id\x12\x14\n" +
 	"\x05agent\x18\x02 \x01(\fR\x05agent\x12\x17\n" +
@@ -736,7 +842,9 @@ const file_creto_v1_gateway_proto_rawDesc = "" +
 	"\x06status\x18\t \x01(\tR\x06status\x12,\n" +
 	"\x12effective_until_ns\x18\n" +
 	" \x01(\x03R\x10effectiveUntilNs\x12\x16\n" +
-	"\x06reason\x18\v \x01(\tR\x06reason2\xe8\x01\n" +
+	"\x06reason\x18\v \x01(\tR\x06reason\x12\x1d\n" +
+	"\n" +
+	"created_ns\x18\f \x01(\x03R\tcreatedNs2\xe8\x01\n" +
 	"\x0eGatewayService\x12;\n" +
 	"\x06Record\x12\x17.creto.v1.RecordRequest\x1a\x18.creto.v1.SubmitResponse\x12G\n" +
 	"\n" +
@@ -755,7 +863,7 @@ func file_creto_v1_gateway_proto_rawDescGZIP() []byte {
 	return file_creto_v1_gateway_proto_rawDescData
 }
 
-var file_creto_v1_gateway_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
+var file_creto_v1_gateway_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
 var file_creto_v1_gateway_proto_goTypes = []any{
 	(*Usage)(nil),                 // 0: creto.v1.Usage
 	(*RecordRequest)(nil),         // 1: creto.v1.RecordRequest
@@ -764,30 +872,32 @@ var file_creto_v1_gateway_proto_goTypes = []any{
 	(*DeclaredDimensions)(nil),    // 4: creto.v1.DeclaredDimensions
 	(*ListTokensRequest)(nil),     // 5: creto.v1.ListTokensRequest
 	(*ListTokensResponse)(nil),    // 6: creto.v1.ListTokensResponse
-	(*Token)(nil),                 // 7: creto.v1.Token
-	nil,                           // 8: creto.v1.Usage.DimsEntry
-	(*Quantity)(nil),              // 9: creto.v1.Quantity
-	(*ReadInfo)(nil),              // 10: creto.v1.ReadInfo
-	(*SubmitResponse)(nil),        // 11: creto.v1.SubmitResponse
+	(*ReadToken)(nil),             // 7: creto.v1.ReadToken
+	(*Token)(nil),                 // 8: creto.v1.Token
+	nil,                           // 9: creto.v1.Usage.DimsEntry
+	(*Quantity)(nil),              // 10: creto.v1.Quantity
+	(*ReadInfo)(nil),              // 11: creto.v1.ReadInfo
+	(*SubmitResponse)(nil),        // 12: creto.v1.SubmitResponse
 }
 var file_creto_v1_gateway_proto_depIdxs = []int32{
-	9,  // 0: creto.v1.Usage.quantities:type_name -> creto.v1.Quantity
-	8,  // 1: creto.v1.Usage.dims:type_name -> creto.v1.Usage.DimsEntry
+	10, // 0: creto.v1.Usage.quantities:type_name -> creto.v1.Quantity
+	9,  // 1: creto.v1.Usage.dims:type_name -> creto.v1.Usage.DimsEntry
 	0,  // 2: creto.v1.RecordRequest.usage:type_name -> creto.v1.Usage
 	4,  // 3: creto.v1.GetDimensionsResponse.declared:type_name -> creto.v1.DeclaredDimensions
-	7,  // 4: creto.v1.ListTokensResponse.tokens:type_name -> creto.v1.Token
-	10, // 5: creto.v1.ListTokensResponse.read:type_name -> creto.v1.ReadInfo
-	1,  // 6: creto.v1.GatewayService.Record:input_type -> creto.v1.RecordRequest
-	5,  // 7: creto.v1.GatewayService.ListTokens:input_type -> creto.v1.ListTokensRequest
-	2,  // 8: creto.v1.GatewayService.GetDimensions:input_type -> creto.v1.GetDimensionsRequest
-	11, // 9: creto.v1.GatewayService.Record:output_type -> creto.v1.SubmitResponse
-	6,  // 10: creto.v1.GatewayService.ListTokens:output_type -> creto.v1.ListTokensResponse
-	3,  // 11: creto.v1.GatewayService.GetDimensions:output_type -> creto.v1.GetDimensionsResponse
-	9,  // [9:12] is the sub-list for method output_type
-	6,  // [6:9] is the sub-list for method input_type
-	6,  // [6:6] is the sub-list for extension type_name
-	6,  // [6:6] is the sub-list for extension extendee
-	0,  // [0:6] is the sub-list for field type_name
+	8,  // 4: creto.v1.ListTokensResponse.tokens:type_name -> creto.v1.Token
+	11, // 5: creto.v1.ListTokensResponse.read:type_name -> creto.v1.ReadInfo
+	7,  // 6: creto.v1.ListTokensResponse.read_tokens:type_name -> creto.v1.ReadToken
+	1,  // 7: creto.v1.GatewayService.Record:input_type -> creto.v1.RecordRequest
+	5,  // 8: creto.v1.GatewayService.ListTokens:input_type -> creto.v1.ListTokensRequest
+	2,  // 9: creto.v1.GatewayService.GetDimensions:input_type -> creto.v1.GetDimensionsRequest
+	12, // 10: creto.v1.GatewayService.Record:output_type -> creto.v1.SubmitResponse
+	6,  // 11: creto.v1.GatewayService.ListTokens:output_type -> creto.v1.ListTokensResponse
+	3,  // 12: creto.v1.GatewayService.GetDimensions:output_type -> creto.v1.GetDimensionsResponse
+	10, // [10:13] is the sub-list for method output_type
+	7,  // [7:10] is the sub-list for method input_type
+	7,  // [7:7] is the sub-list for extension type_name
+	7,  // [7:7] is the sub-list for extension extendee
+	0,  // [0:7] is the sub-list for field type_name
 }
 
 func init() { file_creto_v1_gateway_proto_init() }
@@ -807,7 +917,7 @@ func file_creto_v1_gateway_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_creto_v1_gateway_proto_rawDesc), len(file_creto_v1_gateway_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   9,
+			NumMessages:   10,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
