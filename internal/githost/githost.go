@@ -18,10 +18,11 @@ type Risk uint8
 
 // The results that a request can have.
 const (
-	Force     Risk = 1 << iota // overwrites a ref, or merges in spite of failed checks
-	Unprotect                  // changes what protects a branch or a tag
-	Delete                     // removes or archives a ref, a release or a repository
-	Publish                    // publishes a release or a package, or makes code public
+	Force      Risk = 1 << iota // overwrites a ref, or merges in spite of failed checks
+	Unprotect                   // changes what protects a branch or a tag
+	Delete                      // removes or archives a ref, a release or a repository
+	Publish                     // publishes a release or a package, or makes code public
+	Reclassify                  // changes the custom properties by which an organization's rulesets select a repository
 )
 
 // AnyMethod stands for a method that is not known.

@@ -9,7 +9,7 @@ import (
 func TestProxyKnowsEveryDestructiveRoute(t *testing.T) {
 	for _, r := range routes {
 		for _, rule := range r.rules {
-			if rule.risk&(Force|Unprotect|Delete) != 0 && !r.movesRef {
+			if rule.risk&(Force|Unprotect|Delete|Reclassify) != 0 && !r.movesRef {
 				t.Errorf("%s: got a destructive route that does not move a ref", r.url())
 			}
 		}
@@ -27,6 +27,8 @@ func TestRisks(t *testing.T) {
 		`* /repos/a/b/git/refs/heads/main @body`:                          Force | Delete,
 		`PATCH /repos/a/b {"description": "a"}`:                           0,
 		`PATCH /repos/a/b @body`:                                          Force | Unprotect | Delete | Publish,
+		`PATCH /repos/a/b/properties/values {}`:                           Reclassify,
+		`DELETE /orgs/a/properties/schema/tier {}`:                        Reclassify,
 		`PUT /repos/a/b/branches/main/protection {}`:                      Unprotect,
 		`POST /graphql {"query": "{ a(b: \"mutation updateRefs\") }"}`:    0,
 		`POST /graphql {"query": "mutation { # updateRefs\n addStar }"}`:  0,

@@ -75,6 +75,7 @@ var routes = []route{
 	refRoute(repository+`/branches/.+/rename`+end, rule{methods: edits, risk: Delete}),
 	refRoute(repository+`/(branches/.+/protection(/|$)|(branch|tag)_protections|tags/protection|transfer)`, unprotects),
 	refRoute(`(`+repository+`|/(orgs|enterprises)/[^/]+)/rulesets`, unprotects),
+	refRoute(`(`+repository+`|/(orgs|organizations|enterprises)/[^/]+)/(org[-_])?properties/`, rule{methods: edits + " DELETE", risk: Reclassify}),
 	refRoute(repository+`/(mirror-sync|push_mirrors)`, mirrors),
 	refRoute(repository+`/releases(/[^/]+/assets)?`+end, publishes),
 	refRoute(repository+`/releases/[^/]+`+end, rule{methods: "PATCH", risk: Publish, when: disables("draft")}),

@@ -213,7 +213,8 @@ const (
 const (
 	ErasureBySubject = V9 // an erasure takes the addenda that are about its subject, whoever signed them, and lists their leaves
 
-	KnownStarters  = V9 // a CI job needs an identified starter to ask a second person, unless its workload says otherwise
-	PackageRunners = V9 // a tool call that can download an unrelated package has the effect other-task
-	RaisesByToken  = V9 // a limit that a token sets keeps its temporary raises
+	KnownStarters        = V9 // a CI job needs an identified starter to ask a second person, unless its workload says otherwise
+	PackageRunners       = V9 // a tool call that can download an unrelated package has the effect other-task
+	RepositoryProperties = V9 // a tool call that changes custom properties on GitHub has the effect git-force-push
+	RaisesByToken        = V9 // a limit that a token sets keeps its temporary raises
 )

@@ -202,10 +202,13 @@ func (s *scan) files(program string, args []string) {
 	}
 }
 
+// IsSecretFile reports whether a file's name, in lower case, has a form that is usual for credentials.
+func IsSecretFile(name string) bool { return matches(secretFiles, name) && !matches(notSecret, name) }
+
 // finish adds the effects that follow from the other sets.
 func (s *scan) finish(f *facts) {
 	for name := range f.names {
-		s.note(secretRead, matches(secretFiles, name) && !matches(notSecret, name))
+		s.note(secretRead, IsSecretFile(name))
 	}
 	s.note(secretRead, s.copilot && f.names[".copilot"] && f.names["config.json"]) // can hold the GitHub login
 	s.note(secretRead, s.namesSettings && !s.effects[agentSettings])               // a write has its own effect

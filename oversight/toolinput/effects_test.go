@@ -76,6 +76,15 @@ func TestRequestsAndInlineCodeNeedLevel8(t *testing.T) {
 	}
 }
 
+func TestCustomPropertiesNeedLevel9(t *testing.T) {
+	const command = "gh api -X PATCH repos/acme/app/properties/values --input tier.json"
+	for active, want := range map[uint32]bool{level.V8: false, level.V9: true} {
+		if got := bashAt(active, command).scan.effects[gitForcePush]; got != want {
+			t.Errorf("level %d: got %t, want %t", active, got, want)
+		}
+	}
+}
+
 func TestPackageOfAnotherNameNeedsLevel9(t *testing.T) {
 	for command, want := range map[string]bool{
 		"npx biome check .": true, "cd web && npx pytest": true, "npx eslint . && bunx gofmt": true,

@@ -30,6 +30,7 @@ type scan struct {
 	extended      bool // level.CallOrigins is active
 	readsAPIs     bool // level 8 is active: requests and inline code count as commands
 	packages      bool // level.PackageRunners is active
+	properties    bool // level.RepositoryProperties is active
 	piped         bool // the commands being scanned read from a pipe
 	namesSettings bool // a path matches userSettings
 	// How many programs only print their version, and how many do something else.

@@ -83,6 +83,7 @@ func (s *scan) routes(r *request, size int) {
 		}
 	}
 	s.note(gitForcePush, risks&(githost.Force|githost.Unprotect) != 0)
+	s.note(gitForcePush, risks&githost.Reclassify != 0 && s.properties)
 	s.note(gitDeleteRemote, risks&githost.Delete != 0)
 	s.note(publish, risks&githost.Publish != 0)
 }

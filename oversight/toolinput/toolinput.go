@@ -167,6 +167,7 @@ func factsAt(active uint32, from origin.Origin) *facts {
 	f := newFacts()
 	f.scan.copilot = active >= level.CopilotFiles
 	f.scan.readsAPIs = active >= level.APICalls
+	f.scan.properties = active >= level.RepositoryProperties
 	f.scan.packages = active >= level.PackageRunners
 	if active >= level.CallOrigins {
 		f.scan.startAt(from)

@@ -52,6 +52,8 @@ func TestEffects(t *testing.T) {
 			"POST api.github.com/repos/acme/app/deployments",
 			"PUT api.github.com/repos/acme/app/rulesets/4",
 			"DELETE api.github.com/orgs/acme/rulesets/4",
+			"PATCH api.github.com/repos/acme/app/properties/values",
+			"PATCH api.github.com/orgs/acme/properties/values",
 			"PATCH api.github.com/repos/acme/app",
 			"DELETE api.github.com/repositories/42/",
 			"POST git.test/api/v1/repos/acme/app/tag_protections",
