@@ -29,8 +29,6 @@ type SandboxAccess struct {
 	Reads    []Destination // other requests than reads need a second person
 	Writes   []Destination // only requests that can move a ref do
 	Secrets  []string
-	// SingleRepository makes a run's push to another repository than its own need a second person.
-	SingleRepository bool
 	// TwoApprovals refuses a run whose pull request its starter could merge alone.
 	TwoApprovals bool
 }
@@ -137,12 +135,6 @@ unless {
   context.path like "*/-/npm/v1/security/advisories/bulk" || context.path like "*/-/npm/v1/security/audits/quick")
 }%s;`
 
-	repositoryRule = `@oversight("` + Chain + `")
-@reason("It goes to another repository than the one that the run has cloned.")
-forbid (principal in Group::"supervision/sandbox", action == Action::"git.push", resource)
-when { context has template && context.template == %q }
-unless { context has run_repository && context.run_repository };`
-
 	// A task states the merge rule before the program starts. A node of release 0.7 states none, so it
 	// opens no pull request.
 	mergeRule = `@reason("The template requires a base branch that needs two approvals, so that a run's starter cannot merge alone.")
@@ -192,9 +184,6 @@ func sandboxRules(templates []SandboxAccess) (hard, soft rules) {
 		soft = append(soft, generatedRule("writes-"+name, writesRule, name, exception))
 		if a.TwoApprovals {
 			hard = append(hard, generatedRule("merge-"+name, mergeRule, name))
-		}
-		if a.SingleRepository {
-			soft = append(soft, generatedRule("repository-"+name, repositoryRule, name))
 		}
 	}
 	if len(teams) > 0 { // their scope allows any template, including those that were set by hand

@@ -170,7 +170,7 @@ func TestDestinationCoversEachSpellingOfARepository(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s, _ := afterSetup(t, &policy.Source{Hard: authz.DefaultHard}, SandboxAccess{Template: "coder", Teams: []nhi.ID{eng.Account}, Reads: []Destination{d}, SingleRepository: true})
+	s, _ := afterSetup(t, &policy.Source{Hard: authz.DefaultHard}, SandboxAccess{Template: "coder", Teams: []nhi.ID{eng.Account}, Reads: []Destination{d}})
 	for path, want := range map[string]policy.Outcome{
 		"/acme/app.git/info/refs":   policy.Allow,
 		"/ACME/App/info/refs":       policy.Allow,
@@ -179,8 +179,6 @@ func TestDestinationCoversEachSpellingOfARepository(t *testing.T) {
 	} {
 		wantInRun(t, s, enforcing(eng.Account), authz.ActionRequest, "git.test", fields{"path": path}, want)
 	}
-	wantInRun(t, s, enforcing(eng.Account), "git.push", "tools", fields{"own_branches": true, "run_repository": true}, policy.Allow)
-	wantInRun(t, s, enforcing(eng.Account), "git.push", "tools", fields{"own_branches": true, "run_repository": false}, policy.Approval)
 }
 
 func TestRunIsNotExemptForMCPCalls(t *testing.T) {

@@ -29,7 +29,6 @@ func TestKeyWithoutAValueIsRefused(t *testing.T) {
 		team + "member_budget:":                        "teams[0].member_budget is empty: give this key a value",
 		fmt.Sprintf(template, "max_budget: 20USD"):     "",
 		fmt.Sprintf(template, "two_approvals:"):        "two_approvals is empty: give this key a value",
-		fmt.Sprintf(template, "single_repository:"):    "single_repository is empty: give this key a value",
 		fmt.Sprintf(template, "budget:"):               "give this key a value, or remove it",
 		fmt.Sprintf(template, "max_budget:"):           "give this key a value, or remove it",
 		fmt.Sprintf(template, "max_budget: 20.000USD"): "ambiguous number; write 20 or 20000",

@@ -48,8 +48,6 @@ type Template struct {
 	Warm         *uint32  `yaml:"warm"`
 	Budget       string   `yaml:"budget"`
 	MaxBudget    string   `yaml:"max_budget"`
-	// SingleRepository makes pushes to another repository than that of --repo need approval.
-	SingleRepository bool `yaml:"single_repository"`
 	// TwoApprovals refuses a run with a pull request unless its base branch needs two approvals.
 	TwoApprovals bool `yaml:"two_approvals"`
 }
@@ -103,7 +101,7 @@ func (f *File) SandboxAccess(accountOf func(team string) nhi.ID) (list []team.Sa
 	for _, name := range slices.Sorted(maps.Keys(f.Sandboxes.Templates)) {
 		t, key := f.Sandboxes.Templates[name], "sandboxes.templates."+name
 		access := team.SandboxAccess{
-			Template: name, Secrets: t.Secrets, SingleRepository: t.SingleRepository, TwoApprovals: t.TwoApprovals,
+			Template: name, Secrets: t.Secrets, TwoApprovals: t.TwoApprovals,
 			Reads:  parse(key+".destinations", t.Destinations, team.ParseDestination),
 			Writes: parse(key+".allow_writes", t.AllowWrites, team.ParseWrite),
 		}

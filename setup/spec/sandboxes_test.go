@@ -44,7 +44,7 @@ func TestTemplateBudgetMistakes(t *testing.T) {
 		"max_budget: 0USD":               "max_budget must be above zero",
 		"budget: 6USD, max_budget: 5USD": "must be at most max_budget",
 	} {
-		_, err := loadWithSandboxes(t, "sandboxes: {templates: {a: {image: a, single_repository: true, "+keys+"}}}")
+		_, err := loadWithSandboxes(t, "sandboxes: {templates: {a: {image: a, "+keys+"}}}")
 		if err == nil || !strings.Contains(err.Error(), "sandboxes.templates.a") || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want %q", keys, err, want)
 		}

@@ -37,7 +37,7 @@ const (
 const sandboxSection = `sandboxes:
   hosts: [box]
   templates:
-    coder: {image: host, memory: 1GiB, budget: 5USD, single_repository: true, two_approvals: true, secrets: [git-token, gitea-token, old-token],
+    coder: {image: host, memory: 1GiB, budget: 5USD, two_approvals: true, secrets: [git-token, gitea-token, old-token],
       destinations: [git.example.com/acme, gitea.example.com/acme/shop, gitea.example.com/acme/lib, packages.example.com],
       allow_writes: [api.example.com/repos/acme/app/pulls]}
     notebook: {image: host, memory: 256MiB, warm: 0}
