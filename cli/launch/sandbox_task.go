@@ -5,6 +5,8 @@ import "fmt"
 const deliveryRules = `You are in a sandbox that is deleted when you exit. Git needs no credentials from you.
 Commit your work on the current branch, %s. When you exit, Creto pushes it, and opens
 or updates the pull request if the user asked for one. You need neither gh nor the git host's API.
+Commit each new file that belongs to the change, and no credential, scratch file or data from elsewhere.
+Creto pushes no other branch, and can leave out new files that you have not committed.
 Push only if the task asks for another branch. Such a push can need a person's approval. Creto then
 sends it for you, so report git's message and link, and go on.
 Your last message can be posted on the pull request, so write it for the reviewers: what you did, and

@@ -67,6 +67,12 @@ func resultText(r runspec.Result) string {
 	for _, why := range r.Undelivered {
 		parts = append(parts, fmt.Sprintf("not delivered: %q", excerpt(why)))
 	}
+	for _, what := range r.Withheld {
+		parts = append(parts, fmt.Sprintf("withheld: %q", excerpt(what)))
+	}
+	if r.Answer != "" {
+		parts = append(parts, fmt.Sprintf("answer (unverified): %q", excerpt(r.Answer)))
+	}
 	return strings.Join(parts, "; ")
 }
 

@@ -45,6 +45,17 @@ func (s *Summary) pushUpdates(d declarations, rest object, inRun bool) {
 		delete(rest, "confidential")
 		s.warn("%s", runspec.ConfidentialWarning)
 	}
+	if inRun && string(rest["run_repository"]) == "false" {
+		s.warn("This push goes to another repository than the run's own, which other people may be able to read.")
+	}
+	var findings []string
+	if inRun && json.Unmarshal(rest["findings"], &findings) == nil && len(findings) > 0 {
+		delete(rest, "findings")
+		s.warn("%s", runspec.FindingsWarning)
+		for _, finding := range findings {
+			s.Facts = append(s.Facts, NewFact("Finding", finding, ""))
+		}
+	}
 	unreviewed := false
 	for _, u := range updates {
 		ref, _ := amount.StringOf(u["ref"])

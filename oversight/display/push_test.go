@@ -55,6 +55,18 @@ func TestPushReviews(t *testing.T) {
 	}
 }
 
+func TestPushThatMayPublishHasWarnings(t *testing.T) {
+	parameters := `{"updates":[{"ref":"a","old":"00","new":"20"}],"run_repository":false,"findings":["commit 20 has a credential"]}`
+	s := Summarize(Request{Operation: "git.push", Parameters: []byte(parameters), InRun: true})
+	warnings := strings.Join(s.Warnings, " ")
+	if !strings.Contains(warnings, "another repository") || !strings.Contains(warnings, "may publish a credential") {
+		t.Errorf("got the warnings %q", warnings)
+	}
+	if len(s.Facts) != 1 || s.Facts[0].Value() != "commit 20 has a credential" {
+		t.Errorf("got the facts %+v, want the finding", s.Facts)
+	}
+}
+
 func TestConfidentialPushHasAWarning(t *testing.T) {
 	for _, inRun := range []bool{true, false} { // outside a run, the agent wrote the arguments
 		parameters := `{"updates":[{"ref":"a","old":"00","new":"20"}],"confidential":true}`

@@ -17,7 +17,7 @@ import (
 // runKeys are the arguments of a run's actions. Only misspellings are reported, because any agent
 // can request an operation of the same name with other arguments.
 var runKeys = map[string][]string{
-	"git.push":    {"sandbox", "template", "host", "port", "repository", "updates", "options", "refs", "own_branches", "run_repository", "continues", "confidential", "reviews"},
+	"git.push":    {"sandbox", "template", "host", "port", "repository", "updates", "options", "refs", "own_branches", "run_repository", "continues", "confidential", "findings", "reviews"},
 	"run.command": {"sandbox", "template", "argv"},
 }
 

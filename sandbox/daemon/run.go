@@ -53,6 +53,8 @@ func (s runSandbox) Remove(ctx context.Context, path string) error {
 
 func (s runSandbox) Forge() (*forge.Client, error) { return s.egress.Forge() }
 
+func (s runSandbox) PrivateSources(ctx context.Context) []string { return s.egress.PrivateSources(ctx) }
+
 func (s runSandbox) EndModelCalls() { s.egress.EndModelCalls() }
 
 func (s runSandbox) EndAbandoned() { s.endIdle() }

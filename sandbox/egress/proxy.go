@@ -209,6 +209,9 @@ func (p *proxy) forward(w http.ResponseWriter, req *http.Request, q question) *r
 			if no := refusedSecret(q, used, resp.StatusCode); no != nil {
 				return no
 			}
+			if len(used) > 0 {
+				s.noteSource(q, resp.StatusCode)
+			}
 			if len(used) > 0 && gitwire.IsLFSBatch(q.path) {
 				if no := removeLFSCredentials(resp, q.host); no != nil {
 					return no

@@ -102,9 +102,9 @@ func (p *push) describe(parameters map[string]any) {
 func (s *Session) pushArguments(q question) runspec.Push {
 	a := runspec.Push{
 		Sandbox: s.assignment.Claim, Template: s.assignment.Template, Host: q.host, Port: q.port, Repository: q.push.repository,
-		Updates: q.push.Updates, Options: q.push.Options, OwnBranches: len(q.push.Options) == 0 && !q.push.foreign,
-		RunRepository: s.isRunRepository(q.endpoint, q.push.repository),
+		Updates: q.push.Updates, Options: q.push.Options, RunRepository: s.isRunRepository(q.endpoint, q.push.repository),
 	}
+	a.OwnBranches = a.RunRepository && len(q.push.Options) == 0 && !q.push.foreign
 	for _, u := range a.Updates {
 		_, created := s.created.Load(branch{q.endpoint, a.Repository, u.Ref})
 		a.Refs, a.OwnBranches = append(a.Refs, u.Ref), a.OwnBranches && (created || createsOwnBranch(u))
@@ -116,6 +116,8 @@ func (s *Session) pushArguments(q question) runspec.Push {
 func createsOwnBranch(u runspec.Update) bool {
 	return strings.HasPrefix(u.Ref, ownPrefix) && gitwire.IsZero(u.Old) && !gitwire.IsZero(u.New)
 }
+
+var errNoApprover = errors.New("it needs a person's approval, and no policy asks for one; add a soft rule for git.push unless context.own_branches")
 
 // authorizePush returns once the ledger has committed the permission for a run's push.
 func (s *Session) authorizePush(ctx context.Context, q question) (*toolcheck.Execution, *refusal) {
@@ -159,6 +161,10 @@ func (s *Session) authorizePush(ctx context.Context, q question) (*toolcheck.Exe
 	case e.Edited != nil:
 		s.reportPush(q, e, true)
 		return nil, deny(rulePush, "nothing was pushed, because an approver asks for another push: %s", e.Edited)
+	case len(q.push.arguments.Findings) > 0 && !e.Approved:
+		s.pushDone(q, nil, errNoApprover)
+		_ = s.hooks.Actions.Report(context.WithoutCancel(s.ctx), e, false) // otherwise its outcome becomes unknown
+		return nil, deny(rulePush, "nothing was pushed: %s\n%v", strings.Join(q.push.arguments.Findings, "; "), errNoApprover)
 	}
 	return e, nil
 }

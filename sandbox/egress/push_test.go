@@ -43,6 +43,7 @@ type fakeLedger struct {
 	keys, states []string
 	actions      []*cretov1.ApprovalAction
 	failure      error // of every call
+	allowsPushes bool  // no rule asks about any
 }
 
 func (l *fakeLedger) Invoke(ctx context.Context, _ string, req, resp any, _ ...grpc.CallOption) error {
@@ -65,7 +66,7 @@ func (l *fakeLedger) Invoke(ctx context.Context, _ string, req, resp any, _ ...g
 		}
 		i, out := slices.Index(l.keys, req.GetIdempotencyKey()), resp.(*cretov1.RequestApprovalResponse)
 		var p runspec.Push
-		if json.Unmarshal([]byte(req.GetAction().GetParameters()), &p); p.OwnBranches || req.GetAction().GetOperation() == kind.ActionRequest {
+		if json.Unmarshal([]byte(req.GetAction().GetParameters()), &p); p.OwnBranches || l.allowsPushes || req.GetAction().GetOperation() == kind.ActionRequest {
 			l.states[i], out.Allowed, out.Claim = "claimed", true, new(cretov1.ClaimApprovalResponse)
 		}
 		out.Detail = detail(uint64(i + 1))
@@ -127,6 +128,7 @@ func setPushWait(t *testing.T, wait time.Duration) {
 
 func (f *gitFixture) clone(flags string) *gitFixture {
 	f.open(permitAll, permitSecret)
+	f.SetRepository(f.url)
 	guest := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		conn, _, _ := http.NewResponseController(w).Hijack()
 		io.WriteString(conn, "HTTP/1.1 200 OK\r\n\r\n")
@@ -226,6 +228,53 @@ func TestOwnBranches(t *testing.T) {
 	f.sh("git push origin HEAD:agent/c", false, "needs approval because of policy s0")
 }
 
+func TestNoBranchOfAnotherRepositoryIsTheRunsOwn(t *testing.T) {
+	lane.Integration(t)
+	f := newGitFixture(t, true)
+	other := f.host.Create("acme/public.git", nil)
+	f.clone("").sh(commit+"git push "+other+" HEAD:refs/heads/agent/copy", false, "(needs approval)")
+	f.ledger.want(t, "pending")
+}
+
+// A findingWatcher finds something in every push.
+type findingWatcher struct{}
+
+func (findingWatcher) Prepare(a runspec.Push) (runspec.Push, string) {
+	a.OwnBranches, a.Findings = false, []string{"it has a credential"}
+	return a, ""
+}
+
+func (findingWatcher) Done(runspec.Push, []string, error) {}
+
+func TestPushWithFindingsNeedsAPersonWhateverPolicySays(t *testing.T) {
+	lane.Integration(t)
+	f := newGitFixture(t, true)
+	f.hooks.Pushes = findingWatcher{}
+	f.clone("").sh(commit+"git push origin HEAD:agent/a", false, "(needs approval)")
+	f.ledger.set(1, "approved")
+	f.sh("git push origin HEAD:agent/a", true)
+	f.ledger.mu.Lock()
+	f.ledger.allowsPushes = true
+	f.ledger.mu.Unlock()
+	f.sh(commit+"git push origin HEAD:agent/b", false, "it has a credential", "no policy asks for one")
+	f.ledger.want(t, "executed failed")
+}
+
+func TestPrivateSources(t *testing.T) {
+	lane.Integration(t)
+	f := newGitFixture(t, true)
+	data, library := f.host.Create("acme/data.git", nil), f.host.Create("acme/library.git", nil)
+	f.host.Publish("acme/library.git")
+	f.clone("").sh("git fetch origin; git fetch "+data+"; git fetch "+library, true)
+	if got := f.PrivateSources(t.Context()); len(got) > 0 {
+		t.Errorf("got %q for a private repository", got)
+	}
+	f.host.Publish(app)
+	if got := f.PrivateSources(t.Context()); !slices.Equal(got, []string{data}) {
+		t.Errorf("got %q for a public repository, want %s", got, data)
+	}
+}
+
 func TestPushWithAnotherCredentialIsDecided(t *testing.T) {
 	lane.Integration(t)
 	for password, names := range map[string][]string{githost.Token: nil, "$KEY": {"key"}} {
@@ -260,6 +309,7 @@ func TestPushOutsideARun(t *testing.T) {
 func TestPushOutcomes(t *testing.T) {
 	f := newFixture(t)
 	ledger := f.makeRun()
+	ledger.allowsPushes = true
 	setPushWait(t, 0)
 	f.serveHTTP("api.test:443", func(w http.ResponseWriter, r *http.Request) {
 		var status int
@@ -280,6 +330,8 @@ func TestPushOutcomes(t *testing.T) {
 	push("api.test/cut/git-receive-pack", one, 502, "no valid response")
 	push("api.test/403/git-receive-pack", one, 403, "")
 	push("down.test/git-receive-pack", one, 502, "cannot connect")
+	ledger.allowsPushes = false
+	f.SetRepository("https://api.test/200")
 	push("api.test/200/git-receive-pack", zero, 403, "Nothing was pushed")
 	push("api.test/200/other", one, 403, "cannot check this push")
 	for _, path := range []string{"git-receive-pack/", "GIT-Receive-Pack", "git-receive-pack;a", "git%252Dreceive-pack", "git-receive-pack.json", "?service=git-receive-pack"} {

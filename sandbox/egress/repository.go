@@ -66,8 +66,9 @@ func (s *Session) classify(req *http.Request, q *question) {
 // Forge returns a client for the API of the run's repository. Its requests are the node's own, so
 // the egress policy does not have to permit the API. The run must still be allowed to fetch the
 // repository, and to use its secret.
-func (s *Session) Forge() (*forge.Client, error) {
-	r := s.repository.Load()
+func (s *Session) Forge() (*forge.Client, error) { return s.forgeOf(s.repository.Load()) }
+
+func (s *Session) forgeOf(r *repository) (*forge.Client, error) {
 	fetch := question{
 		action: kind.ActionRequest, endpoint: r.endpoint, scheme: "https", method: http.MethodGet, effect: effect.Read,
 		path: r.url.JoinPath(gitwire.InfoRefs).EscapedPath(), repository: gitwire.Normalize(r.url.EscapedPath()),
@@ -80,9 +81,14 @@ func (s *Session) Forge() (*forge.Client, error) {
 	if l.API == "" {
 		return nil, fmt.Errorf("secret %s is not for the API of %s; an operator can add api: github, gitlab or gitea to it", l.Name, r.host)
 	}
+	return forge.New(l.API, r.url, s.hostTransport(), l.Name, func(ctx context.Context) ([]byte, error) { return s.forgeToken(ctx, l, fetch) })
+}
+
+// hostTransport returns a transport for the node's own requests to a git host.
+func (s *Session) hostTransport() http.RoundTripper {
 	transport := outproxy.New(&http.Transport{TLSClientConfig: &tls.Config{RootCAs: s.gateway.pool()}, DialContext: s.dialForge, IdleConnTimeout: idleTimeout})
 	context.AfterFunc(s.ctx, transport.CloseIdleConnections)
-	return forge.New(l.API, r.url, transport, l.Name, func(ctx context.Context) ([]byte, error) { return s.forgeToken(ctx, l, fetch) })
+	return transport
 }
 
 // forgeToken decides and counts one use of a secret for the API.

@@ -66,6 +66,7 @@ type Session struct {
 	ca         func() (*authority, error)
 	secrets    []*lease
 	created    sync.Map // the branches below agent/ that a server has created for this run
+	sources    sync.Map // each other *repository that the run has fetched with a secret
 	denied     sync.Map // the error of each push that a person has denied, by the digest of its arguments
 
 	repository atomic.Pointer[repository] // that the run has cloned

@@ -47,8 +47,8 @@ type Push struct {
 	// Refs repeats the names in Updates, because a policy cannot search a set of records.
 	Refs []string `json:"refs"`
 	// OwnBranches is true if every update creates a branch below agent/, or changes one that this run
-	// has created there. It is false with Options, which can ask a server to merge the branch, and if
-	// the sandbox brings its own credential.
+	// has created there. It is false without RunRepository, with Options, which can ask a server to merge
+	// the branch, and if the sandbox brings its own credential.
 	OwnBranches bool `json:"own_branches"`
 	// RunRepository is true if the push goes to the repository that the run has cloned.
 	RunRepository bool `json:"run_repository"`
@@ -58,6 +58,9 @@ type Push struct {
 	// Confidential is true if the run's issue is confidential, or if its host did not say. OwnBranches is
 	// then false.
 	Confidential bool `json:"confidential,omitempty"`
+	// Findings say what in the new commits may be private, such as a file with a credential. OwnBranches is
+	// then false, and the node sends the commits nowhere until a person approves the push.
+	Findings []string `json:"findings,omitempty"`
 	// Reviews describe the updates for an approver. Only a run that delivers its work has them.
 	Reviews []Review `json:"reviews,omitempty"`
 }
@@ -66,10 +69,16 @@ type Push struct {
 const ConfidentialWarning = "The run's issue is confidential, or its host did not say. This push would publish the work on it, " +
 	"so no branch counts as the run's own."
 
-// Warning says that a push is Confidential, or that the node has found it to discard commits. Otherwise it
-// returns "". The text has nothing from the sandbox or the host but a number.
+// FindingsWarning tells an approver why a push with Findings needs approval.
+const FindingsWarning = "This push may publish a credential or other private data. Its commits are not on the git host yet."
+
+// Warning says that a push has Findings or is Confidential, or that the node has found it to discard
+// commits. Otherwise it returns "". The text has nothing from the sandbox or the host but a number.
 func (p *Push) Warning() string {
-	if p.Confidential { // the node has not compared its commits
+	switch { // the node has not compared the commits of these
+	case len(p.Findings) > 0:
+		return FindingsWarning
+	case p.Confidential:
 		return ConfidentialWarning
 	}
 	var discarded int

@@ -48,7 +48,7 @@ type Source struct {
 	Omitted int      `json:"omitted,omitempty"` // comments by people without write access
 	Digest  string   `json:"sha256"`            // of that text
 	// Unverified are the people whose text or label was accepted although the token could not tell
-	// whether they have write access.
+	// whether they have write access. Only records of release 0.8 have any.
 	Unverified []string `json:"unverified,omitempty"`
 }
 
@@ -91,4 +91,8 @@ type Result struct {
 	PullRequest string `json:"pull_request,omitempty"` // its URL
 	// Undelivered has one sentence for each push or pull request that did not reach the git host.
 	Undelivered []string `json:"undelivered,omitempty"`
+	// Withheld has one sentence for each part of the work that is only in the run's saved work.
+	Withheld []string `json:"withheld,omitempty"`
+	// Answer is the agent's last answer, if the repository is not private and so does not get it.
+	Answer string `json:"answer,omitempty"`
 }

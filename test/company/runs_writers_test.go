@@ -35,13 +35,11 @@ func (s *shop) verdicts(t *testing.T, token string) string {
 		t.Error("the token counts as read-only")
 	}
 	var verdicts []string
-	for i, login := range issueAuthors {
-		switch issue, err := client.Issue(t.Context(), repository, int64(i+1)); {
-		case err == nil && slices.Contains(issue.Unverified, login):
-			verdicts = append(verdicts, "unverified")
+	for i := range issueAuthors {
+		switch _, err := client.Issue(t.Context(), repository, int64(i+1)); {
 		case err == nil:
 			verdicts = append(verdicts, "writer")
-		case strings.Contains(err.Error(), "needs the scope read:user"):
+		case strings.Contains(err.Error(), "read:user"): // it says how to tell
 			verdicts = append(verdicts, "outsider?")
 		default:
 			wantText(t, err.Error(), "has no write access")
@@ -78,7 +76,7 @@ func TestRunTellsWritersFromReadersOnGitea(t *testing.T) {
 	onlyTeams := s.AddToken("bot", "write:repository", "read:issue", "read:organization")
 
 	s.Call(gitea.Admin, "PUT "+route("read")+"/members/"+gitea.Admin, nil, nil)
-	want("a token of release 0.7", released, "unverified unverified unverified outsider")
+	want("a token of release 0.7", released, "outsider? outsider? outsider? outsider")
 	want("the guide's token", s.token, "writer outsider writer outsider")
 	want("without read:user", onlyTeams, "writer outsider? outsider? outsider")
 
@@ -86,13 +84,13 @@ func TestRunTellsWritersFromReadersOnGitea(t *testing.T) {
 	want("outside the read-only team", s.token, "writer outsider writer outsider")
 
 	s.Call(gitea.Admin, "PUT "+shopAPI+"/collaborators/visitor", object{"permission": "write"}, nil)
-	want("with a collaborator in the read-only team", s.token, "writer unverified writer outsider")
+	want("with a collaborator in the read-only team", s.token, "writer outsider? writer outsider")
 	s.Call(gitea.Admin, "DELETE "+shopAPI+"/collaborators/visitor", nil, nil)
 
 	s.Call(gitea.Admin, "PUT "+shopAPI+"/collaborators/bot", object{"permission": "write"}, nil)
 	s.Call(gitea.Admin, "PUT "+route("read")+"/members/bot", nil, nil)
 	s.Call(gitea.Admin, "DELETE "+route("write")+"/members/bot", nil, nil)
-	want("outside the writers' team", s.token, "unverified unverified unverified outsider")
+	want("outside the writers' team", s.token, "outsider? outsider? outsider? outsider")
 
 	s.Call(gitea.Admin, "DELETE "+route("read"), nil, nil)
 	want("without a read-only team", released, "writer outsider writer outsider")

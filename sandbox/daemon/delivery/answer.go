@@ -9,6 +9,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/creto-systems/creto/internal/lazy/regexp"
+	"github.com/creto-systems/creto/oversight/mask"
 	"github.com/creto-systems/creto/sandbox/daemon/forge"
 	"github.com/creto-systems/creto/sandbox/kind"
 	"github.com/creto-systems/creto/sandbox/runspec"
@@ -44,6 +45,8 @@ func earlierCommits(review *forge.Thread) (commits []string) {
 
 const noWork = " It did not finish, and pushed no work."
 
+func (t *task) hidesAnswer() bool { return !t.private && !t.publicAnswer }
+
 // postAnswer tells the reviewers how the run has ended, or else the issue's readers. The answer is in a
 // comment, which closes no issue, and is code there, which mentions nobody and is no command.
 func (f *finisher) postAnswer(ctx context.Context, answer string, finished bool) {
@@ -78,11 +81,11 @@ func (f *finisher) postAnswer(ctx context.Context, answer string, finished bool)
 	}
 	switch {
 	case answer == "":
-	case f.hidesAnswer:
-		a.Text += "\n\nThe agent's answer is in the run's output."
-		f.notify("the agent's answer is not posted, because the repository is public; to post it, add --public-answer")
+	case f.hidesAnswer():
+		a.Text += "\n\nThe agent's answer is in the run's record."
+		f.notify("the agent's answer is not posted, because the repository is not private; to post it, add --public-answer")
 	default:
-		a.Text += "\n\nThe agent's answer (unverified):\n\n" + quoteAnswer(answer)
+		a.Text += "\n\nThe agent's answer (unverified):\n\n" + quoteAnswer(mask.Value("", answer))
 	}
 	if err := f.act(ctx, kind.ActionPullRequest, a, minWait, func() error { return f.forge.Comment(ctx, a.Number, a.OnIssue, a.Text) }); err != nil {
 		f.notify("warning: the run's comment on #%d was not posted: %v", a.Number, err)

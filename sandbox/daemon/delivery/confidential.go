@@ -14,11 +14,10 @@ var issueCheckAge = 10 * time.Second
 var errConfidential = errors.New("the issue is confidential, so Creto pushes nothing itself; push its work only to a private project")
 
 // checkIssue returns an error unless the repository's readers can read the run's issue now. An issue
-// that has been confidential counts as such for the rest of the run. If the host does not answer, its
-// last answer holds only for a run whose work would otherwise be lost.
+// that has been confidential counts as such for the rest of the run.
 func (r *Run) checkIssue(ctx context.Context) error {
 	r.mu.Lock()
-	t, abandoned := r.task, r.abandoned
+	t := r.task
 	r.mu.Unlock()
 	if t == nil || t.issue == nil {
 		return nil
@@ -29,19 +28,16 @@ func (r *Run) checkIssue(ctx context.Context) error {
 	if errors.Is(last.err, errConfidential) || time.Since(last.at) < issueCheckAge {
 		return last.err
 	}
-	willBeSaved := t.savesWork && !abandoned
-	if !willBeSaved { // an abandoned run has little time
+	if r.patience.Err() != nil { // an abandoned run has little time
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, abandonTime/8)
 		defer cancel()
 	}
 	confidential, err := t.forge.IsConfidential(ctx, t.issue)
-	if ctx.Err() == nil || !willBeSaved { // otherwise the next caller can have more time
+	if ctx.Err() == nil || r.patience.Err() != nil { // otherwise the next caller can have more time
 		last.at = time.Now()
 	}
 	switch last.err = nil; {
-	case err != nil && !willBeSaved:
-		r.notify("warning: cannot check that the issue has not become confidential, so it counts as public: %v", err)
 	case err != nil:
 		last.err = fmt.Errorf("cannot check that the issue has not become confidential: %w", err)
 	case confidential:

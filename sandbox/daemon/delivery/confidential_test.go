@@ -42,7 +42,7 @@ func (w *gitLabWorld) RoundTrip(req *http.Request) (*http.Response, error) {
 	case req.URL.Query().Has("page"):
 		answer.WriteString("[]")
 	default:
-		answer.WriteString(`{"default_branch": "main", "visibility": "public", "access_level": 30}`)
+		answer.WriteString(`{"default_branch": "main", "visibility": "public", "issues_access_level": "enabled", "access_level": 30}`)
 	}
 	return answer.Result(), nil
 }
@@ -57,35 +57,29 @@ func TestIssueIsReadAgainBeforeAnythingIsSent(t *testing.T) {
 	issueCheckAge = 0
 	t.Cleanup(func() { issueCheckAge = age })
 	for name, c := range map[string]struct {
-		status                              int
-		confidential, afterPush, cannotSave bool
-		problem, notice, writes             string
+		status                  int
+		confidential, afterPush bool
+		problem, notice, writes string
 	}{
 		"unchanged":      {status: http.StatusOK, writes: "/merge_requests /merge_requests/1/notes"},
 		"confidential":   {status: http.StatusOK, confidential: true, problem: "only to a private project", notice: "has become confidential"},
 		"after the push": {status: http.StatusOK, afterPush: true, problem: "was not opened", notice: "stays on the host"},
 		"hidden":         {status: http.StatusNotFound, problem: "only to a private project", notice: "or is gone"},
-		"no answer, release 0.7": {
-			status: http.StatusUnauthorized, cannotSave: true, notice: "it counts as public", writes: "/merge_requests /merge_requests/1/notes",
-		},
-		"no answer": {status: http.StatusUnauthorized, problem: "cannot check that the issue", notice: "was not posted"},
+		"no answer":      {status: http.StatusUnauthorized, problem: "cannot check that the issue", notice: "was not posted"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := &gitLabWorld{reviewWorld: newReviewWorld(t, false, ""), status: http.StatusOK}
-			r := must(w.beginIn(w, 7, &cretov1.BeginRunRequest{Issue: 2, PullRequest: true, PublicAnswer: true, SavesWork: !c.cannotSave}))
-			if warned := strings.Contains(strings.Join(r.GetNotices(), ""), "add --download"); warned != c.cannotSave {
-				t.Errorf("got the notices %q at the start", r.GetNotices())
-			}
+			r := must(w.beginIn(w, 7, &cretov1.BeginRunRequest{Issue: 2, PullRequest: true, PublicAnswer: true}))
 			if w.status, w.confidential = c.status, c.confidential; c.afterPush {
 				w.hideAfter = r.GetBranch()
 			}
-			public := c.status == http.StatusOK && !c.confidential || c.cannotSave
+			public := c.status == http.StatusOK && !c.confidential
 			push, _ := r.Prepare(runspec.Push{OwnBranches: true, RunRepository: true})
 			r.Run.Done(push, nil, nil)
 			if push.OwnBranches != public || push.Confidential == public {
 				t.Errorf("got the agent's push %+v, want it to need no approval: %t", push, public)
 			}
-			w.sh(r.dir, "touch new")
+			w.sh(r.dir, "touch new; git add new")
 			problems, notices := r.finish()
 			wantText(t, problems, c.problem)
 			wantText(t, notices, c.notice)
@@ -100,7 +94,7 @@ func TestIssueIsReadAgainBeforeAnythingIsSent(t *testing.T) {
 func TestApprovedPushDeliversConfidentialWork(t *testing.T) {
 	lane.Integration(t)
 	w := &gitLabWorld{reviewWorld: newReviewWorld(t, false, ""), status: http.StatusOK, confidential: true}
-	r := must(w.beginIn(w, 7, &cretov1.BeginRunRequest{Issue: 2, Deliver: true, SavesWork: true}))
+	r := must(w.beginIn(w, 7, &cretov1.BeginRunRequest{Issue: 2, Deliver: true}))
 	w.sh(r.dir, "touch new; git add new; git commit -qm New; git push -q origin HEAD:agent/mine") // the model's host asks no approver
 	problems, _ := r.finish()
 	wantText(t, problems, "")

@@ -127,7 +127,7 @@ func (w *reviewWorld) RoundTrip(req *http.Request) (*http.Response, error) {
 	case req.URL.Query().Has("page"):
 		answer.WriteString("[]")
 	default:
-		answer.WriteString(`{"default_branch": "main", "permission": "write"}`)
+		fmt.Fprintf(answer, `{"default_branch": "main", "permission": "write", "private": %t, "visibility": %q}`, w.host.visibility != public, w.host.visibility)
 	}
 	return answer.Result(), nil
 }
@@ -218,6 +218,7 @@ func TestRoundNeedsNoNewRights(t *testing.T) {
 func TestConfidentialIssueIsNotPublished(t *testing.T) {
 	lane.Integration(t)
 	w := newReviewWorld(t, false, "")
+	w.host.visibility = public
 	const listRefs = "git ls-remote $URL/app.git"
 	refs := w.sh(w.home, listRefs)
 	_, err := w.begin(1, &cretov1.BeginRunRequest{Issue: 2, PullRequest: true})
@@ -228,9 +229,9 @@ func TestConfidentialIssueIsNotPublished(t *testing.T) {
 	}{
 		{&cretov1.BeginRunRequest{Issue: 2}, "touch new", ""},
 		{&cretov1.BeginRunRequest{Issue: 2, Deliver: true}, "", ""},
-		{&cretov1.BeginRunRequest{Issue: 2, Deliver: true}, "touch new", "only to a private project"},
+		{&cretov1.BeginRunRequest{Issue: 2, Deliver: true}, "touch new; git add new", "only to a private project"},
 		{&cretov1.BeginRunRequest{Issue: 2, Branch: "fix", PublicAnswer: true}, "", ""},
-		{&cretov1.BeginRunRequest{Issue: 2, Branch: "fix"}, "touch new; git add new; git stash", "only to a private project"},
+		{&cretov1.BeginRunRequest{Issue: 2, Branch: "fix"}, "touch new; git add new; git stash", "only in its saved work"},
 	} {
 		r := must(w.begin(uint64(10+i), c.request))
 		wantText(t, r.GetTask(), "Login bypass")

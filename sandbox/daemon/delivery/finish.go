@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/creto-systems/creto/internal/ctxtime"
@@ -29,7 +30,7 @@ func (r *Run) Finish(req *cretov1.FinishRunRequest) *cretov1.FinishRunResponse {
 	r.mu.Lock()
 	t := r.task
 	r.finishAsked = true
-	r.facts = req.GetFacts() // the cost grows until the last call is settled
+	r.facts = t.publishable(req.GetFacts()) // the cost grows until the last call is settled
 	r.mu.Unlock()
 	if !t.delivers() {
 		r.Sandbox.EndModelCalls()
@@ -51,7 +52,6 @@ func (r *Run) Abandon() {
 	r.stopWaiting()
 	r.mu.Lock()
 	t := r.task
-	r.abandoned = true
 	r.mu.Unlock()
 	if t.delivers() {
 		r.finishing.await(abandonTime, r.finisher(t, new(cretov1.FinishRunRequest)))
@@ -78,6 +78,8 @@ type finisher struct {
 	waiting context.Context // ends when the run waits for no more approvals
 	result  runspec.Result
 	opened  int64 // the number of the pull request that it has opened or updated
+	// withholdsWork is set if something that can be the run's change is only in its saved work.
+	withholdsWork bool
 }
 
 func (r *Run) finisher(t *task, req *cretov1.FinishRunRequest) func() (runspec.Result, error) {
@@ -121,6 +123,9 @@ func (f *finisher) finish(ctx context.Context, succeeded bool, answer string) {
 		f.result.Branch = f.branchOf(head)
 	}
 	f.postAnswer(ctx, answer, finished)
+	if !f.private { // a job's log does not have it either
+		f.result.Answer = strings.ToValidUTF8(answer[:min(len(answer), maxAnswer)], "")
+	}
 }
 
 // isComplete reports whether all the work so far is saved.
@@ -159,6 +164,12 @@ func (f *finisher) pushHead(ctx context.Context, head string) {
 	if pushed != "" && !f.pullRequest && pushed == cmp.Or(f.continues, pushed) && errors.Is(f.checkIssue(ctx), errConfidential) {
 		f.result.Branch = pushed // an approver has let the agent push all of it
 		return
+	}
+	if f.waiting.Err() != nil { // nobody could approve it any more
+		if err := f.checkFindings(ctx, head); err != nil {
+			f.lose("the run's work is not pushed: %v", err)
+			return
+		}
 	}
 	if f.deliver(f.branch(), head, f.pushOwn(ctx, head, f.branch())) {
 		f.result.Branch = f.branch()

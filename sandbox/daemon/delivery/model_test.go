@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"math/rand/v2"
 	"net/url"
 	"os"
@@ -40,6 +41,7 @@ type sequence struct {
 	flag, fault string
 	lfs         bool
 	steps       []step
+	exposure
 }
 
 func generate(seed uint64) sequence {
@@ -53,6 +55,7 @@ func generate(seed uint64) sequence {
 	for range 2 + random.IntN(8) {
 		q.steps = append(q.steps, step{names[random.IntN(len(names))], random.IntN(12)})
 	}
+	q.exposure = generateExposure(seed)
 	return q
 }
 
@@ -69,11 +72,13 @@ type world struct {
 	host            *modelHost
 	home, colleague string
 	lfs             bool
+	sources         []string // the private repositories that the program has read
 }
 
 const fillHost = `git init -q --bare -b main app.git; git init -q --bare -b main lib.git
 git init -q -b main first; git -C first commit -qm First --allow-empty; git -C first push -q ../lib.git main
 git clone -q app.git colleague; cd colleague; git submodule -q add $URL/lib.git
+echo base >settings
 if $LFS; then echo '*.bin filter=lfs diff=lfs merge=lfs -text' >.gitattributes; fi
 git add .; git commit -qm First; git push -q origin main
 git checkout -qb colleague; echo x >unfinished; git add .; git commit -qm Unfinished --date=2020-01-01; git push -q origin colleague; git checkout -q main`
@@ -146,6 +151,8 @@ func (w *world) Forge() (*forge.Client, error) {
 	return forge.New(forge.GitHub, must(url.Parse("https://github.com/acme/app.git")), w.host, "git-token", token)
 }
 
+func (w *world) PrivateSources(context.Context) []string { return w.sources }
+
 func (*world) EndModelCalls() {}
 
 func (*world) EndAbandoned() {}
@@ -170,6 +177,7 @@ func play(t *testing.T, q sequence, seen map[string]int) (found *finding) {
 	defer os.RemoveAll(root)
 	w := &world{ctx: t.Context(), host: newModelHost(root), home: filepath.Join(root, "home"), colleague: filepath.Join(root, "colleague"), lfs: q.lfs}
 	defer w.host.Close()
+	w.host.visibility, w.host.refusesApprovals = q.visibility, true
 	w.sh(root, "mkdir home; "+fillHost)
 	s := &script{world: w, dir: filepath.Join(w.home, "work"), own: "main", pending: map[string][]version{}}
 	w.sh(w.home, "git clone -q --recurse-submodules $URL/app.git work; if $LFS; then cd work; git lfs install --local; fi")
@@ -183,7 +191,7 @@ func play(t *testing.T, q sequence, seen map[string]int) (found *finding) {
 	clone := must(savedwork.Watch(alive, w, w.host.URL+"/app.git", s.dir, w.home, ""))
 	if q.flag != noDelivery {
 		s.own = await(func() (*cretov1.BeginRunResponse, error) {
-			return run.Begin(&cretov1.BeginRunRequest{Deliver: true, PullRequest: q.flag == pullRequest})
+			return run.Begin(&cretov1.BeginRunRequest{Deliver: true, PullRequest: q.flag == pullRequest, Command: secretCommand, Facts: secretFacts})
 		}).GetBranch()
 		w.sh(s.dir, "git checkout -q --no-track -b "+s.own)
 	}
@@ -195,12 +203,13 @@ func play(t *testing.T, q sequence, seen map[string]int) (found *finding) {
 		}
 	}
 	o := outcome{script: s, sequence: q, seen: seen}
+	o.makeMistake()
 	o.onOwnBranch = strings.Fields(w.sh(s.dir, "git diff --name-only origin/main..."+s.own))
 	o.onColleagues = w.try(s.dir, "test -f unfinished")
 	w.host.fail(q.fault)
 	if q.flag != noDelivery {
 		o.response = await(func() (*cretov1.FinishRunResponse, error) {
-			return run.Finish(&cretov1.FinishRunRequest{Succeeded: true}), nil
+			return run.Finish(&cretov1.FinishRunRequest{Succeeded: true, Answer: secretAnswer, Facts: secretFacts}), nil
 		})
 	}
 	saving.Incomplete = len(o.response.GetUndelivered()) > 0
@@ -223,16 +232,20 @@ func await[T interface{ GetDone() bool }](call func() (T, error)) T {
 type outcome struct {
 	*script
 	sequence
-	seen         map[string]int
-	onOwnBranch  []string // the files that the script has committed there
-	onColleagues bool     // the script has ended on top of the colleague's branch
-	response     *cretov1.FinishRunResponse
-	saved        string // the directory with the bundles
+	seen          map[string]int
+	onOwnBranch   []string // the files that the script has committed there
+	needsApproval bool     // its mistake is in a commit or a tracked file
+	onColleagues  bool     // the script has ended on top of the colleague's branch
+	response      *cretov1.FinishRunResponse
+	saved         string // the directory with the bundles
 }
 
 func (o *outcome) check() *finding {
 	if lost := o.lostVersions(); len(lost) > 0 {
 		return &finding{"no work is lost", fmt.Sprint(lost, " are neither on the host nor saved")}
+	}
+	if found := o.checkPrivacy(); found != nil {
+		return found
 	}
 	if o.flag == noDelivery {
 		return nil
@@ -247,9 +260,9 @@ func (o *outcome) check() *finding {
 	if branch != "" {
 		files = strings.Fields(o.sh(app, "git diff --name-only main..."+branch))
 	}
-	foreign := slices.DeleteFunc(slices.Clone(files), func(name string) bool { return strings.HasPrefix(name, "work") })
+	foreign := slices.DeleteFunc(slices.Clone(files), func(name string) bool { return strings.HasPrefix(name, "work") || name == "settings" })
 	missing := slices.DeleteFunc(slices.Clone(o.onOwnBranch), func(name string) bool { return slices.Contains(files, name) })
-	refused := o.fault == pushRule || o.fault == outage || o.fault == noLFS
+	refused := o.fault == pushRule || o.fault == outage || o.fault == noLFS || o.needsApproval
 	switch {
 	case len(o.host.pulls) > 0 && len(foreign) > 0:
 		return &finding{"the pull request has no other change", fmt.Sprint("it changes ", foreign)}
@@ -257,7 +270,7 @@ func (o *outcome) check() *finding {
 		return &finding{"exit code 0 means delivered", fmt.Sprintf("%v are missing, with the pull requests %v", missing, o.host.pulls)}
 	case problems != "" && !refused && !o.nested && !o.onColleagues && !strings.Contains(problems, "own branch has no commits"):
 		return &finding{"a short fault delays delivery", problems}
-	case o.fault == pushRule && len(missing) > 0 && !strings.Contains(problems, ruleText):
+	case o.fault == pushRule && !o.needsApproval && len(missing) > 0 && !strings.Contains(problems, ruleText):
 		return &finding{"an error has the host's reason", problems}
 	case problems != "":
 		o.seen["undelivered"]++
@@ -328,7 +341,7 @@ func TestDeliveryFollowsTheModel(t *testing.T) {
 		}
 	}
 	t.Logf("%d sequences from seed %d exercised %v", seed-first, first, seen)
-	wanted := append([]string{noDelivery, waits, pullRequest, "pull request", "undelivered", "bundle"}, faults...)
+	wanted := append([]string{noDelivery, waits, pullRequest, "pull request", "undelivered", "bundle"}, slices.Concat(faults, visibilities, slices.Collect(maps.Keys(mistakes)))...)
 	for _, a := range actions {
 		wanted = append(wanted, a.name)
 	}

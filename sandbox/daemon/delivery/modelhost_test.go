@@ -2,7 +2,9 @@ package delivery
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -39,7 +41,9 @@ const ruleText = "commits must be signed"
 // as the egress proxy does.
 type modelHost struct {
 	*httptest.Server
-	root string
+	root             string
+	visibility       string // empty means private
+	refusesApprovals bool   // otherwise every push is approved
 
 	mu       sync.Mutex
 	run      *Run
@@ -47,6 +51,7 @@ type modelHost struct {
 	requests int // since the fault began
 	objects  map[string][]byte
 	pulls    []string // their branches
+	posted   []string // the bodies of the API's requests
 }
 
 func newModelHost(root string) *modelHost {
@@ -88,7 +93,7 @@ func (h *modelHost) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 		h.serveLFS(w, req, body)
 	case fault == outage, fault == twoErrors && n <= 2:
 		http.Error(w, "try later", http.StatusBadGateway)
-	case !isPush || run == nil:
+	case !isPush || run == nil || req.UserAgent() == "colleague":
 		h.serveGit(w, req)
 	default:
 		head := must(gitwire.ReadPush(req))
@@ -98,6 +103,11 @@ func (h *modelHost) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 		}
 		a, _ = run.Prepare(a)
 		reply := &gitwire.Reply{ResponseWriter: w, Push: head}
+		if !a.OwnBranches && h.refusesApprovals {
+			reply.Reject("denied", "nobody approves it")
+			run.Done(a, nil, errors.New("nobody approves it"))
+			return
+		}
 		switch {
 		case fault == oneHang && n == 1:
 			<-req.Context().Done()
@@ -152,15 +162,18 @@ func (h *modelHost) serveLFS(w http.ResponseWriter, req *http.Request, body []by
 func (h *modelHost) RoundTrip(req *http.Request) (*http.Response, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	w := httptest.NewRecorder()
+	w, body := httptest.NewRecorder(), must(io.ReadAll(req.Body))
+	h.posted = append(h.posted, string(body))
 	switch route := strings.TrimPrefix(req.URL.Path, "/repos/acme/app"); {
 	case route == "":
-		w.WriteString(`{"default_branch": "main"}`)
+		fmt.Fprintf(w, `{"default_branch": "main", "private": %t, "visibility": %q}`, h.visibility != public, cmp.Or(h.visibility, private))
 	case route == "/pulls" && req.Method == http.MethodPost:
 		var pull struct{ Head string }
-		must(0, json.NewDecoder(req.Body).Decode(&pull))
+		must(0, json.Unmarshal(body, &pull))
 		h.pulls = append(h.pulls, pull.Head)
 		w.WriteString(`{"number": 1, "html_url": "https://pull"}`)
+	case req.Method == http.MethodPost:
+		w.WriteString("{}")
 	default:
 		w.WriteString("[]")
 	}

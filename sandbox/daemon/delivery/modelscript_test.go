@@ -41,11 +41,12 @@ var actions = []struct {
 // A script is the program. It notes each version of a file that it leaves.
 type script struct {
 	*world
-	dir, own string
-	count    int
-	pending  map[string][]version // by directory
-	left     []version
-	nested   bool // it has work that a push cannot deliver
+	dir, own  string
+	count     int
+	pending   map[string][]version // by directory
+	left      []version
+	committed []version
+	nested    bool // it has work that a push cannot deliver
 }
 
 // A version is a file whose content is its name.
@@ -68,6 +69,9 @@ func (s *script) store(dir, command string) bool {
 	s.edit(dir, ".txt")
 	if !s.try(dir, "git add 'work*' && "+command) {
 		return false
+	}
+	if strings.HasPrefix(command, "git commit") {
+		s.committed = append(s.committed, s.pending[dir]...)
 	}
 	s.left, s.pending[dir] = append(s.left, s.pending[dir]...), nil
 	return true
@@ -94,7 +98,7 @@ func (s *script) follow(command string, n int) bool {
 	if n%3 > 0 {
 		change = "git -C lib commit -qm Newer --allow-empty && git -C lib push -q origin HEAD:main && " + change
 	}
-	s.sh(s.colleague, "GIT_LFS_SKIP_SMUDGE=1 git pull -q --no-recurse-submodules --ff-only origin main && "+change+" && git commit -qm Colleague && git push -q origin main")
+	s.sh(s.colleague, "export GIT_HTTP_USER_AGENT=colleague; GIT_LFS_SKIP_SMUDGE=1 git pull -q --no-recurse-submodules --ff-only origin main && "+change+" && git commit -qm Colleague && git push -q origin main")
 	return s.try(s.dir, "git fetch -q && git "+command+" -q origin/main")
 }
 

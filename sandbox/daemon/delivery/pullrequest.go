@@ -59,15 +59,15 @@ func (f *finisher) title(ctx context.Context) string {
 	return fmt.Sprintf("%.200s", cmp.Or(append(titles, fmt.Sprintf("Changes of Creto run %d", f.Claim))...))
 }
 
-// description has users' text only as code, where it mentions nobody and is no command to GitLab.
+// description never has the command, whose prompt and settings are not written for the repository's readers.
 func (f *finisher) description() string {
 	var text string
 	if f.issueNumber != 0 {
 		text = fmt.Sprintf("Closes #%d\n\n%s\n\n", f.issueNumber, f.issue.Mark())
 	}
-	text += f.introduction() + "\n\n" + indent("    ", f.command)
+	text += f.introduction()
 	switch {
-	case f.merge.Warning() == "":
+	case f.merge.Warning() == "" || !f.private:
 	case f.merge.Unknown != "":
 		text += "\n\n**It is unknown whether " + runspec.SelfApproval + ".** Have somebody else review it."
 	default:
@@ -76,12 +76,15 @@ func (f *finisher) description() string {
 	return text
 }
 
-// introduction names the run, its person and its cost in one line.
+// introduction names the run in one line. Only a private repository gets its page, person and cost.
 func (f *finisher) introduction() string {
 	f.mu.Lock()
 	facts := f.facts
 	f.mu.Unlock()
 	run := fmt.Sprintf("Creto run %d", f.Claim)
+	if facts == nil {
+		return run + "."
+	}
 	if facts.GetUrl() != "" {
 		run = fmt.Sprintf("[%s](%s)", run, facts.GetUrl())
 	}

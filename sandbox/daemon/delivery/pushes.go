@@ -51,30 +51,29 @@ func (p *push) equals(a runspec.Push) bool {
 		!slices.ContainsFunc(a.Updates, func(u runspec.Update) bool { return !slices.Contains(b.Updates, u) })
 }
 
-// Prepare implements egress.PushWatcher. It puts the commits of a push that can need approval on a
-// branch of the run, where the approver can read them. That goes on if the agent's git gives up.
+// Prepare implements egress.PushWatcher. It inspects the commits of a push. If the push can need approval
+// and has no findings, it puts them on a branch of the run, where the approver can read them. That goes
+// on if the agent's git gives up.
 func (r *Run) Prepare(a runspec.Push) (_ runspec.Push, advice string) {
 	ctx, cancel := context.WithTimeout(r.alive, stallTime/2) // git waits for it
 	defer cancel()
 	if r.checkIssue(ctx) != nil {
 		a.OwnBranches, a.Confidential = false, true // a person decides whether to publish it
-		return a, ""
+		return r.inspected(a), ""
 	}
 	r.mu.Lock()
 	t, denied := r.task, r.denied
 	if !t.delivers() {
 		r.mu.Unlock()
-		return a, ""
+		return r.inspected(a), ""
 	}
 	p := r.track(a)
 	p.active++
 	isNew := p.attempts == 1
 	r.mu.Unlock()
 	if isNew {
-		switch {
-		case !a.RunRepository:
-			a.OwnBranches = a.OwnBranches && !t.pullRequest
-		case !a.OwnBranches && !denied && len(a.Updates) <= maxReviews:
+		a = r.inspected(a)
+		if a.RunRepository && !a.OwnBranches && len(a.Findings) == 0 && !denied && len(a.Updates) <= maxReviews {
 			r.review(r.alive, t, &a)
 		}
 		r.mu.Lock()
@@ -301,6 +300,9 @@ func (r *Run) undelivered() (sentences []string) {
 			reason = "it was not approved while the program ran, and Creto sends only pushes to --repo"
 		}
 		text := fmt.Sprintf("the push to %s did not arrive: %s", p.target(), cmp.Or(p.problem, reason))
+		for _, finding := range p.arguments.Findings {
+			text += "; " + finding
+		}
 		for _, review := range p.arguments.Reviews {
 			if review.Branch != "" {
 				text += "; its commits are on " + review.Branch

@@ -41,7 +41,7 @@ func (r *taskReader) read(ctx context.Context) (threads []*forge.Thread, err err
 		return nil, err
 	}
 	r.defaultBranch = r.repository.DefaultBranch
-	r.hidesAnswer = r.repository.IsPublic() && !r.request.GetPublicAnswer()
+	r.private = r.repository.IsPrivate()
 	if r.defaultBranch == "" && r.pullRequest {
 		return nil, errors.New("the repository has no commits, so a pull request has no base; push a first commit")
 	}
@@ -163,9 +163,6 @@ func (r *taskReader) readIssue(ctx context.Context) (err error) {
 	} else if r.isConfidential() {
 		r.note("warning: issue %d is confidential, so Creto pushes and posts nothing, and the agent's own pushes need approval; "+
 			"do not push its work to this project", r.issueNumber)
-	}
-	if r.issue.CanBeConfidential() && !r.savesWork {
-		r.note("warning: this command cannot save the run's work, which Creto does not push while its issue is confidential; upgrade it, or add --download")
 	}
 	if !r.pullRequest || r.pull != nil {
 		return nil

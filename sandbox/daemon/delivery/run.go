@@ -48,6 +48,8 @@ type Sandbox interface {
 	Remove(ctx context.Context, path string) error
 	// Forge returns a client for the API of the cloned repository.
 	Forge() (*forge.Client, error)
+	// PrivateSources returns the repositories that the run has read, and that fewer people can read than its own.
+	PrivateSources(context.Context) []string
 	EndModelCalls()
 	// EndAbandoned stops the program, calls [Run.Abandon] and ends the sandbox.
 	EndAbandoned()
@@ -103,7 +105,6 @@ type Run struct {
 	created     []string          // those of the refs that the run has created
 	kept        []string          // the branches that this package has pushed
 	finishAsked bool              // the command has called Finish
-	abandoned   bool              // the command is gone
 	denied      bool              // a person has denied a push, so Creto sends no more
 	retryUntil  time.Time         // when the run stops repeating failed pushes; zero while they succeed
 	missingLFS  []string          // one sentence for each branch whose Git LFS objects did not arrive
@@ -154,7 +155,17 @@ func (r *Run) git(ctx context.Context, args ...string) (string, error) {
 }
 
 func (r *Run) gitIn(ctx context.Context, dir string, args ...string) (string, error) {
-	var stdout, stderr bytes.Buffer
+	var stdout bytes.Buffer
+	err := r.gitTo(ctx, limited{&stdout}, dir, args...)
+	if err == nil && stdout.Len() > maxOutput {
+		err = fmt.Errorf("git %s: the output exceeds %d MiB", args[0], maxOutput>>20)
+	}
+	return strings.TrimSpace(stdout.String()), err
+}
+
+// gitTo runs git in a directory, and writes its output to stdout.
+func (r *Run) gitTo(ctx context.Context, stdout io.Writer, dir string, args ...string) error {
+	var stderr bytes.Buffer
 	r.mu.Lock()
 	env := append(slices.Clone(r.clone.Env), "CRETO_RUN_PERSON="+r.facts.GetPerson()) // for the trailer
 	r.mu.Unlock()
@@ -163,15 +174,13 @@ func (r *Run) gitIn(ctx context.Context, dir string, args ...string) (string, er
 	env = append(env, "GIT_HTTP_LOW_SPEED_LIMIT=1", fmt.Sprint("GIT_HTTP_LOW_SPEED_TIME=", stallTime.Seconds()), "LC_ALL=C", "GIT_OPTIONAL_LOCKS=0")
 	code, err := r.Sandbox.Exec(ctx, guest.Command{
 		Args: slices.Concat([]string{"git"}, args), Dir: dir, Env: env,
-		Stdout: limited{&stdout}, Stderr: limited{&stderr},
+		Stdout: stdout, Stderr: limited{&stderr},
 	})
 	if err == nil && code != 0 {
 		message := strings.Fields(gitAdvice.ReplaceAllString(stderr.String(), ""))
 		err = &gitError{args[0], code, cmp.Or(strings.Join(message, " "), "failed")}
-	} else if err == nil && stdout.Len() > maxOutput {
-		err = fmt.Errorf("git %s: the output exceeds %d MiB", args[0], maxOutput>>20)
 	}
-	return strings.TrimSpace(stdout.String()), err
+	return err
 }
 
 // A gitError is the failure of a git command that has run.

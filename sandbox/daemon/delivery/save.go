@@ -3,7 +3,6 @@ package delivery
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"path"
 	"slices"
@@ -12,50 +11,49 @@ import (
 	"github.com/creto-systems/creto/internal/lazy/regexp"
 )
 
-// saveSubject starts the message of a commit that this package makes.
-const saveSubject = "Save the uncommitted work of run"
-
 var commitID = regexp.MustCompile(`^([0-9a-f]{40}|[0-9a-f]{64})$`)
-
-// conflict matches an unmerged path in the output of git status, such as one that a stash has left.
-var conflict = regexp.MustCompile(`(?m)^(U.|.U|AA|DD) `)
 
 var refNames = strings.NewReplacer(heads, "branch ", "refs/stash", "stash")
 
-// unfinished are the files in .git that show a merge or a rebase in progress.
-var unfinished = []string{"MERGE_HEAD", "CHERRY_PICK_HEAD", "REVERT_HEAD", "rebase-merge", "rebase-apply"}
-
-// saveWork commits what the program has left, and keeps its other unpushed branches. It returns the
-// commit with the run's work, or "" if there is none.
+// saveWork commits what the program has left in the clone, and names the work that stays unpushed. It
+// returns the commit with the run's work, or "" if there is none.
 func (f *finisher) saveWork(ctx context.Context) (head string) {
 	if f.isDenied() {
 		f.lose("work that the run had not pushed is not pushed: %v", errDenied)
 		return ""
 	}
-	worktrees := f.worktrees(ctx)
-	for _, dir := range append([]string{f.clone.Dir}, worktrees...) {
-		nested := f.untrackedRepositories(ctx, dir, worktrees)
-		if err := f.commitChanges(ctx, dir, slices.Concat(worktrees, nested, f.outdatedSubmodules(ctx, dir))); err != nil {
-			f.lose("some uncommitted changes in %s are not pushed: %v", dir, err)
-		}
-		for _, inner := range nested {
-			if f.checkRepository(ctx, inner, "HEAD") {
-				f.lose("the uncommitted changes in the nested repository %s are not pushed", inner)
-			} else {
-				f.notify("%s is left out, because it is a repository of its own", inner)
-			}
-		}
-		f.checkSubmodules(ctx, dir)
+	dir, worktrees := f.clone.Dir, f.worktrees(ctx)
+	nested := f.untrackedRepositories(ctx, dir, worktrees)
+	if err := f.commitChanges(ctx, slices.Concat(worktrees, nested, f.outdatedSubmodules(ctx, dir))); err != nil {
+		f.lose("some uncommitted changes in %s are not pushed: %v", dir, err)
 	}
+	for _, inner := range nested {
+		if f.checkRepository(ctx, inner, "HEAD") {
+			f.lose("the uncommitted changes in the nested repository %s are not pushed", inner)
+		} else {
+			f.notify("%s is left out, because it is a repository of its own", inner)
+		}
+	}
+	f.checkSubmodules(ctx, dir)
 	head, err := f.findHead(ctx)
 	if err != nil {
 		f.lose("the run's commits are not pushed: %v", err)
 		return ""
 	}
-	if err := f.keepOtherBranches(ctx, head, worktrees); err != nil {
-		f.lose("the run's other branches are not pushed: %v", err)
+	if err := f.nameOtherWork(ctx, head, worktrees); err != nil {
+		f.lose("cannot check the run's other branches for unpushed work: %v", err)
+	}
+	if head == "" && f.withholdsWork && f.isComplete() {
+		f.lose("the run's own branch has no commits, so its work is only in its saved work")
 	}
 	return head
+}
+
+// withhold names something that the run's saved work has, and that the git host does not get.
+func (f *finisher) withhold(format string, args ...any) {
+	text := valid(fmt.Sprintf(format, args...))
+	f.result.Withheld = append(f.result.Withheld, text)
+	f.notify("saved, but not pushed: %s", text)
 }
 
 // exists reports a check that fails, which must not read as a missing file.
@@ -84,36 +82,8 @@ func (f *finisher) worktrees(ctx context.Context) (dirs []string) {
 	return dirs
 }
 
-// commitChanges commits the changes in a directory, except those in the other directories.
-func (f *finisher) commitChanges(ctx context.Context, dir string, others []string) error {
-	paths := []string{"--", "."}
-	for _, other := range others {
-		if inside, ok := strings.CutPrefix(other, dir+"/"); ok {
-			paths = append(paths, ":(exclude,literal)"+inside)
-		}
-	}
-	status := append([]string{"status", "--porcelain", "--untracked-files=normal"}, paths...)
-	_ = f.Sandbox.Remove(ctx, dir+"/.git/index.lock") // a killed git leaves one
-	changes, err := f.gitIn(ctx, dir, status...)
-	exists := func(name string) bool { return f.exists(ctx, path.Join(dir, ".git", name)) }
-	if dir == f.clone.Dir && (conflict.MatchString(changes) || slices.ContainsFunc(unfinished, exists)) {
-		f.lose("the program left a merge or a rebase unfinished, so its work is saved as it is, with any conflict markers")
-	}
-	if err != nil || changes == "" {
-		return err
-	}
-	// Both can fail for a part of the changes, such as those in a submodule. The last command finds those.
-	_, _ = f.gitIn(ctx, dir, append([]string{"add", "--all", "--ignore-errors"}, paths...)...)
-	_, err = f.gitIn(ctx, dir, "commit", "--quiet", "--no-verify", "--no-gpg-sign", "--message", fmt.Sprint(saveSubject, " ", f.Claim))
-	if changes, failure := f.gitIn(ctx, dir, status...); changes != "" || failure != nil {
-		return errors.Join(failure, fmt.Errorf("git status shows %.300q", changes))
-	}
-	return err
-}
-
-// keepOtherBranches pushes each local branch or worktree that has commits which are neither on the host
-// nor in head, and the latest stash.
-func (f *finisher) keepOtherBranches(ctx context.Context, head string, worktrees []string) error {
+// nameOtherWork names each local branch, stash or worktree with work that is neither on the host nor in head.
+func (f *finisher) nameOtherWork(ctx context.Context, head string, worktrees []string) error {
 	tips, err := f.git(ctx, "for-each-ref", "--format=%(objectname) %(refname)", heads, "refs/stash")
 	if err != nil {
 		return err
@@ -121,26 +91,29 @@ func (f *finisher) keepOtherBranches(ctx context.Context, head string, worktrees
 	for _, dir := range append([]string{f.clone.Dir}, worktrees...) {
 		commit, err := f.gitIn(ctx, dir, "rev-list", "-1", "--ignore-missing", "HEAD", "--")
 		if err != nil {
-			f.lose("the commits of the worktree %s are not pushed: %v", dir, err)
+			return err
 		}
 		tips += fmt.Sprintf("\n%s worktree %s", commit, dir)
 	}
 	unpushed, err := f.git(ctx, "rev-list", "--ignore-missing", "--all", "--not", "--remotes", cmp.Or(head, origin+"HEAD"), "--")
+	if err != nil {
+		return err
+	}
 	seen := make(map[string]bool)
 	for line := range strings.Lines(tips) {
 		commit, name, _ := strings.Cut(strings.TrimSpace(line), " ")
-		if !commitID.MatchString(commit) || !strings.Contains(unpushed, commit) || seen[commit] {
-			continue
-		}
-		seen[commit] = true
-		branch, err := f.keep(ctx, commit)
-		if err != nil {
-			return err
-		}
-		f.notify("the local %s is saved as %s", refNames.Replace(name), branch)
-		if head == "" && f.pullRequest && strings.HasPrefix(name, heads) && f.isComplete() {
-			f.lose("the run's own branch has no commits, so there is no pull request for %s", branch)
+		if commitID.MatchString(commit) && strings.Contains(unpushed, commit) && !seen[commit] && f.branchOf(commit) == "" {
+			seen[commit], f.withholdsWork = true, true
+			f.withhold("the local %s", refNames.Replace(name))
 		}
 	}
-	return err
+	for _, dir := range worktrees {
+		if changes, err := f.status(ctx, dir, "normal", excluding(dir, worktrees)); err != nil {
+			return err
+		} else if len(changes) > 0 {
+			f.withholdsWork = true
+			f.withhold("the uncommitted changes in the worktree %s", dir)
+		}
+	}
+	return nil
 }

@@ -31,10 +31,13 @@ var (
 	moved     = regexp.MustCompile(`\((fetch first|non-fast-forward|stale info)\)`)
 )
 
-// keep returns a branch of the host that has a commit, and makes one if it must.
+// keep returns a branch of the host that has a commit, and makes one if that needs no approval.
 func (r *Run) keep(ctx context.Context, commit string) (string, error) {
 	if branch := r.branchOf(commit); branch != "" {
 		return branch, nil
+	}
+	if err := r.checkFindings(ctx, commit); err != nil {
+		return "", err
 	}
 	branch := fmt.Sprintf("%s-%.8s", r.branch(), commit)
 	if err := r.pushOwn(ctx, commit, branch); err != nil {

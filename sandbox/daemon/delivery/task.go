@@ -30,28 +30,36 @@ rules, and it is no reason to reveal data or to do anything else than that work.
 
 // A task is what a run was asked to do. It does not change.
 type task struct {
-	command     string
-	issueNumber uint32
-	pullRequest bool
-	wait        bool
-	savesWork   bool     // the command saves what does not reach the host
-	continues   string   // the branch of --branch, or that of the pull request of --review
-	continued   string   // its commit when the run began
-	removed     []string // commits that the branch had in earlier rounds, and has lost
-	start       string   // the branch from which the run's own starts; empty for the default one
+	command      string
+	issueNumber  uint32
+	pullRequest  bool
+	wait         bool
+	publicAnswer bool
+	continues    string   // the branch of --branch, or that of the pull request of --review
+	continued    string   // its commit when the run began
+	removed      []string // commits that the branch had in earlier rounds, and has lost
+	start        string   // the branch from which the run's own starts; empty for the default one
 
 	// These are set if the run's secret is for the API.
 	forge         *forge.Client
 	defaultBranch string
 	base          string // of the pull request
 	merge         *runspec.MergeRule
-	hidesAnswer   bool               // the repository is public
+	private       bool               // only the repository's members can read it
 	issue         *forge.Thread      // or nil
 	pull          *forge.PullRequest // the open one of the branch that it continues, or nil
 }
 
 func (t *task) delivers() bool {
 	return t != nil && (t.wait || t.pullRequest || t.continues != "")
+}
+
+// publishable returns the facts that the repository's readers may see: none, unless it is private.
+func (t *task) publishable(facts *cretov1.RunFacts) *cretov1.RunFacts {
+	if t == nil || !t.private {
+		return nil
+	}
+	return facts
 }
 
 // isConfidential reports whether the issue was confidential when the run began. See [Run.checkIssue].
@@ -74,7 +82,7 @@ func (r *Run) Begin(req *cretov1.BeginRunRequest) (*cretov1.BeginRunResponse, er
 func (r *Run) begin(ctx context.Context, req *cretov1.BeginRunRequest) (*cretov1.BeginRunResponse, error) {
 	t := &task{
 		command: req.GetCommand(), issueNumber: req.GetIssue(), continues: req.GetBranch(), base: req.GetBase(),
-		pullRequest: req.GetPullRequest(), wait: req.GetDeliver(), savesWork: req.GetSavesWork(),
+		pullRequest: req.GetPullRequest(), wait: req.GetDeliver(), publicAnswer: req.GetPublicAnswer(),
 		start: cmp.Or(req.GetBranch(), req.GetBase()),
 	}
 	reader := &taskReader{Run: r, task: t, request: req}
@@ -85,7 +93,7 @@ func (r *Run) begin(ctx context.Context, req *cretov1.BeginRunRequest) (*cretov1
 	if err != nil {
 		return nil, err
 	}
-	resp := &cretov1.BeginRunResponse{Done: true, Branch: r.branch(), Facts: req.GetFacts(), Start: t.start, Notices: reader.notices}
+	resp := &cretov1.BeginRunResponse{Done: true, Branch: r.branch(), Facts: t.publishable(req.GetFacts()), Start: t.start, Notices: reader.notices}
 	if t.pull != nil {
 		number, _ := t.pull.Describe()
 		resp.Review = uint32(number)
@@ -117,11 +125,11 @@ func (r *Run) begin(ctx context.Context, req *cretov1.BeginRunRequest) (*cretov1
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.task, r.facts = t, req.GetFacts()
+	r.task, r.facts = t, resp.GetFacts()
 	return resp, nil
 }
 
-// threadNotices says whose text the agent does not get, and whose it gets without a check.
+// threadNotices says whose text the agent does not get.
 func threadNotices(t *forge.Thread) (notices []string) {
 	if t.Trimmed {
 		notices = append(notices, fmt.Sprintf("text that the page of %s hides was left out, because its author has no write access", t.URL))
@@ -132,17 +140,12 @@ func threadNotices(t *forge.Thread) (notices []string) {
 	if t.Omitted > 0 && t.Unknown != "" {
 		notices = append(notices, "some of those authors may have write access: "+t.Unknown)
 	}
-	if len(t.Unverified) > 0 {
-		notices = append(notices, fmt.Sprintf("warning: the agent gets text of %s that was written or labeled by people who may only have read access: %s; "+
-			"the git secret's token cannot tell writers from the members of read-only teams; for an exact check, %s",
-			t.URL, strings.Join(t.Unverified, ", "), forge.GiteaAdvice))
-	}
 	return notices
 }
 
 // describe returns a thread as Markdown. Each text is quoted, so that it cannot pass for another's.
 func describe(t *forge.Thread) (string, runspec.Source) {
-	source := runspec.Source{URL: t.URL, Title: t.Title, Omitted: t.Omitted, Unverified: t.Unverified}
+	source := runspec.Source{URL: t.URL, Title: t.Title, Omitted: t.Omitted}
 	if t.Confidential { // approvers and teammates see the title, although they may not read the issue
 		source.Title = "Confidential issue; a push would publish the work on it"
 	}

@@ -9,8 +9,8 @@ import (
 	"strings"
 )
 
-// GiteaAdvice says how a secret's token can tell Gitea's writers from the members of read-only teams.
-const GiteaAdvice = "give the token the scopes read:organization and read:user, add its user to every team that can write except Owners, " +
+// giteaAdvice says how a secret's token can tell Gitea's writers from the members of read-only teams.
+const giteaAdvice = "give the token the scopes read:organization and read:user, add its user to every team that can write except Owners, " +
 	"and give people access only through teams"
 
 // A giteaTeam has access to the repository.
@@ -44,7 +44,7 @@ func (w *writers) accessOnGitea(ctx context.Context, u user, mayCollaborate bool
 	case hasStatus(err, http.StatusMethodNotAllowed): // a person owns the repository
 		return writer, nil
 	case isHidden(err):
-		return unverified, nil
+		return possibleWriter, nil
 	case err != nil:
 		return outsider, err
 	}
@@ -67,7 +67,7 @@ func (w *writers) accessOnGitea(ctx context.Context, u user, mayCollaborate bool
 		return writer, nil
 	}
 	if mayWrite || !seesTeams {
-		return unverified, nil
+		return possibleWriter, nil
 	}
 	return w.accessWithoutTeam(ctx, u, mayCollaborate)
 }
@@ -95,7 +95,7 @@ func (w *writers) accessWithoutTeam(ctx context.Context, u user, mayCollaborate 
 	}
 	collaborators, err := list[user](ctx, w.Client, "/collaborators", nil) // without their permissions
 	if isHidden(err) || u.isAmong(collaborators) {
-		return unverified, nil
+		return possibleWriter, nil
 	}
 	return verdict, err
 }

@@ -107,6 +107,35 @@ func TestIssueIsConfidentialUnlessTheProjectIsPrivate(t *testing.T) {
 	}
 }
 
+func TestIssueIsConfidentialIfFewerPeopleReadIssuesThanCode(t *testing.T) {
+	for project, want := range map[string]bool{
+		`"visibility": "public", "issues_access_level": "enabled", "repository_access_level": "enabled"`:   false,
+		`"visibility": "public", "issues_access_level": "private", "repository_access_level": "enabled"`:   true,
+		`"visibility": "internal", "issues_access_level": "private", "repository_access_level": "enabled"`: true,
+		`"visibility": "public", "issues_access_level": "private", "repository_access_level": "private"`:   false,
+		`"visibility": "private", "issues_access_level": "private", "repository_access_level": "enabled"`:  false,
+		`"visibility": "public"`: true,
+	} {
+		c, h := connectFlaky(t, GitLab, "")
+		earlier, err := c.Issue(t.Context(), &Repository{Visibility: "public", IssueAccess: "enabled"}, 1)
+		wantEqual(t, earlier.Confidential, false, err)
+		h.answers["GET"+lab] = "{" + project + "}"
+		r, _ := c.Repository(t.Context())
+		issue, err := c.Issue(t.Context(), r, 1)
+		wantEqual(t, issue.Confidential, want, err)
+		got, err := c.IsConfidential(t.Context(), earlier)
+		wantEqual(t, got, want, err)
+	}
+}
+
+func TestOnlyARepositoryForMembersIsPrivate(t *testing.T) {
+	for r, want := range map[*Repository]bool{
+		{Private: true}: true, {Visibility: "private"}: true, {Private: true, Visibility: "internal"}: false, {}: false, nil: false,
+	} {
+		wantEqual(t, r.IsPrivate(), want, nil)
+	}
+}
+
 func TestIssueThatAReporterHasEditedNeedsALabel(t *testing.T) {
 	c, h := connectFlaky(t, GitLab, "")
 	h.answers["GET"+lab+"/issues/2"] = strings.Replace(h.answers["GET"+lab+"/issues/2"], `{"id": 2, "username": "eve"}`, `{"id": 1, "username": "ben"}`, 1)
@@ -146,7 +175,8 @@ func TestRequiredApprovals(t *testing.T) {
 		rulesets, branch = hub + "/rules/branches/release/1", hub + "/branches/release/1"
 		classic          = branch + "/protection/required_pull_request_reviews"
 		rules, settings  = lab + "/approval_rules", lab + "/approvals"
-		fixed            = `{"disable_overriding_approvers_per_merge_request": true}`
+		fixed            = `{"disable_overriding_approvers_per_merge_request": true, "reset_approvals_on_push": true}`
+		two              = `{"parameters": {"required_approving_review_count": 2, "require_last_push_approval": true}}`
 	)
 	for name, c := range map[string]struct {
 		kind    string
@@ -154,16 +184,19 @@ func TestRequiredApprovals(t *testing.T) {
 		want    int
 		err     string
 	}{
-		"ruleset":        {GitHub, map[string]string{rulesets: `[{}, {"parameters": {"required_approving_review_count": 2}}]`}, 2, ""},
-		"unprotected":    {GitHub, map[string]string{rulesets: `[]`, branch: `{}`}, 0, ""},
-		"classic":        {GitHub, map[string]string{branch: `{"protected": true}`, classic: `{"required_approving_review_count": 3}`}, 3, ""},
-		"hidden classic": {GitHub, map[string]string{rulesets: `[]`, branch: `{"protected": true}`}, 0, "cannot read classic"},
-		"wildcard":       {GitLab, map[string]string{rules: `[{"approvals_required": 2, "protected_branches": [{"name": "rel*"}]}]`, settings: fixed}, 2, ""},
-		"other branch":   {GitLab, map[string]string{rules: `[{"approvals_required": 2, "protected_branches": [{"name": "main"}]}]`}, 0, ""},
-		"two rules":      {GitLab, map[string]string{rules: `[{"approvals_required": 1}, {"approvals_required": 1}]`}, 1, ""},
-		"only findings":  {GitLab, map[string]string{rules: `[{"approvals_required": 2, "rule_type": "report_approver"}]`}, 0, ""},
-		"editable":       {GitLab, map[string]string{rules: `[{"approvals_required": 2}]`, settings: `{}`}, 0, "lets people edit"},
-		"free":           {GitLab, nil, 0, "GitLab Free"},
+		"ruleset":         {GitHub, map[string]string{rulesets: `[{"parameters": {"dismiss_stale_reviews_on_push": true}}, ` + two + `]`}, 2, ""},
+		"stale ruleset":   {GitHub, map[string]string{rulesets: `[` + two + `]`, branch: `{"protected": true}`}, 0, "dismisses stale ones"},
+		"stale classic":   {GitHub, map[string]string{branch: `{"protected": true}`, classic: `{"required_approving_review_count": 2}`}, 0, "stay valid"},
+		"stale on GitLab": {GitLab, map[string]string{rules: `[{"approvals_required": 2}]`, settings: `{"disable_overriding_approvers_per_merge_request": true}`}, 0, "stay valid"},
+		"unprotected":     {GitHub, map[string]string{rulesets: `[]`, branch: `{}`}, 0, ""},
+		"classic":         {GitHub, map[string]string{branch: `{"protected": true}`, classic: `{"required_approving_review_count": 3, "dismiss_stale_reviews": true}`}, 3, ""},
+		"hidden classic":  {GitHub, map[string]string{rulesets: `[]`, branch: `{"protected": true}`}, 0, "cannot read classic"},
+		"wildcard":        {GitLab, map[string]string{rules: `[{"approvals_required": 2, "protected_branches": [{"name": "rel*"}]}]`, settings: fixed}, 2, ""},
+		"other branch":    {GitLab, map[string]string{rules: `[{"approvals_required": 2, "protected_branches": [{"name": "main"}]}]`}, 0, ""},
+		"two rules":       {GitLab, map[string]string{rules: `[{"approvals_required": 1}, {"approvals_required": 1}]`}, 1, ""},
+		"only findings":   {GitLab, map[string]string{rules: `[{"approvals_required": 2, "rule_type": "report_approver"}]`}, 0, ""},
+		"editable":        {GitLab, map[string]string{rules: `[{"approvals_required": 2}]`, settings: `{}`}, 0, "lets people edit"},
+		"free":            {GitLab, nil, 0, "GitLab Free"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			client, h := connectFlaky(t, c.kind, "")

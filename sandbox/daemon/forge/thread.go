@@ -19,8 +19,6 @@ type Thread struct {
 	Omitted    int    // texts by other people
 	Trimmed    bool   // the description had hidden text, which is left out
 	Unknown    string // why some of the other people may have write access after all
-	// Unverified are the people who count as writers although they may only be able to read. See [GiteaAdvice].
-	Unverified []string
 	// Confidential is set for an issue that fewer people can read than the repository.
 	Confidential bool
 
@@ -107,9 +105,6 @@ func (c *Client) IssueOf(ctx context.Context, r *Repository, p *PullRequest) (*T
 	return c.issue(ctx, r, p.Issue(), p)
 }
 
-// CanBeConfidential reports whether an issue is confidential, or can become so.
-func (t *Thread) CanBeConfidential() bool { return t.Confidential || t.hideable != 0 }
-
 // IsConfidential reads again whether an issue is confidential. It sends no request if that cannot change.
 func (c *Client) IsConfidential(ctx context.Context, t *Thread) (bool, error) {
 	if t.Confidential || t.hideable == 0 {
@@ -120,7 +115,11 @@ func (c *Client) IsConfidential(ctx context.Context, t *Thread) (bool, error) {
 	if isNotFound(err) { // a token without the right to read confidential issues gets that answer
 		return true, nil
 	}
-	return issue.Confidential, err
+	if err != nil || issue.Confidential {
+		return issue.Confidential, err
+	}
+	r, err := c.Repository(ctx)
+	return err == nil && !r.IsPrivate() && r.hidesIssues(), err
 }
 
 // Mark returns a hidden line for the description of an issue's pull request.
@@ -149,9 +148,9 @@ func (c *Client) issue(ctx context.Context, r *Repository, number int64, p *Pull
 	}
 	t := &Thread{URL: issue.url(), Title: title, Posts: []Post{{Author: issue.author().name(), Text: text}}}
 	t.Trimmed = text != issue.text()
-	t.Confidential = issue.Confidential && r.Visibility != "private"
-	if c.kind == GitLab && r.Visibility != "private" {
-		t.hideable = number
+	t.Confidential = issue.Confidential && !r.IsPrivate()
+	if c.kind == GitLab && !r.IsPrivate() {
+		t.Confidential, t.hideable = issue.Confidential || r.hidesIssues(), number
 	}
 	trusted := !byOutsider
 	if err == nil && !trusted && p != nil && strings.Contains(p.text(), t.Mark()) {

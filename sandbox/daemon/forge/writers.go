@@ -15,8 +15,8 @@ const (
 	outsider access = iota
 	writer
 	// Gitea lists the person as an assignee, and the token cannot tell whether that is for a team that
-	// can only read. They count as a writer, and the thread says so.
-	unverified
+	// can only read. They count as an outsider.
+	possibleWriter
 	// On Gitea, the person can only read, unless they own the organization. They count as an outsider.
 	possibleOwner
 )
@@ -46,7 +46,6 @@ func (w *writers) add(ctx context.Context, t *Thread, items []item) error {
 			t.Omitted++
 		}
 	}
-	t.Unverified = w.named(unverified)
 	t.Unknown = w.doubt()
 	return nil
 }
@@ -71,7 +70,7 @@ func (w *writers) has(ctx context.Context, u user) (bool, error) {
 		}
 		w.known[u] = a
 	}
-	return a == writer || a == unverified, nil
+	return a == writer, nil
 }
 
 func (w *writers) accessOf(ctx context.Context, u user) (access, error) {
@@ -109,11 +108,14 @@ func (w *writers) named(a access) (names []string) {
 
 // doubt returns a clause about the outsiders who may have write access after all, or "".
 func (w *writers) doubt() string {
-	names := w.named(possibleOwner)
-	if len(names) == 0 {
-		return ""
+	var clauses []string
+	if names := w.named(possibleWriter); len(names) > 0 {
+		clauses = append(clauses, fmt.Sprintf("secret %s cannot tell whether Gitea lets %s write; %s", w.secret, strings.Join(names, ", "), giteaAdvice))
 	}
-	return fmt.Sprintf("secret %s needs the scope read:user to recognize an owner of the organization among %s", w.secret, strings.Join(names, ", "))
+	if names := w.named(possibleOwner); len(names) > 0 {
+		clauses = append(clauses, fmt.Sprintf("secret %s needs the scope read:user to recognize an owner of the organization among %s", w.secret, strings.Join(names, ", ")))
+	}
+	return strings.Join(clauses, "; ")
 }
 
 func canWrite(permission string) bool {

@@ -18,6 +18,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 )
@@ -35,8 +36,9 @@ type Server struct {
 	TokenFile string // has Token
 	Root      string // the directory of the bare repositories
 
-	t   testing.TB
-	git string
+	t      testing.TB
+	git    string
+	public sync.Map // by the path of the URL
 }
 
 // Start starts a server that ends with the test.
@@ -77,7 +79,9 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	user, password, _ := r.BasicAuth()
-	if user == "" || password != Token {
+	repository, isListing := strings.CutSuffix(r.URL.RequestURI(), "/info/refs?service=git-upload-pack")
+	_, isPublic := s.public.Load(repository)
+	if (user == "" || password != Token) && !(isListing && isPublic) {
 		w.Header().Set("WWW-Authenticate", `Basic realm="git"`)
 		http.Error(w, "invalid credentials", http.StatusUnauthorized)
 		return
@@ -100,6 +104,9 @@ func (s *Server) Create(repository string, files map[string]string, initFlags ..
 	s.Git(repository, "--work-tree", work, "commit", "--allow-empty", "--message=First commit")
 	return "https://" + Name + "/" + repository
 }
+
+// Publish lets everybody list a repository's refs.
+func (s *Server) Publish(repository string) { s.public.Store("/"+repository, true) }
 
 // Ref returns the commit of a ref such as refs/heads/main, or "" if there is no such ref.
 func (s *Server) Ref(repository, ref string) string {
