@@ -52,14 +52,17 @@ type agentRun struct {
 	deadline time.Time // when the timeout ends
 
 	repo, upload, download, evidence string
-	ignoredUploads                   string // paths that end with NUL
+	ignoredUploads                   string          // paths that end with NUL
+	notUploaded                      map[string]bool // the ignored paths in the directory of --upload
 	cloneHints                       []string
 	task                             runTask
 
-	requests *requestWatcher
-	clone    *savedwork.Clone // nil without --repo
-	output   outputTail
-	saved    string // the directory with the work that the git host lacks
+	public         *publicLog // nil unless outsiders can read the command's output
+	programStarted bool
+	requests       *requestWatcher
+	clone          *savedwork.Clone // nil without --repo
+	output         outputTail
+	saved          string // the directory with the work that the git host lacks
 
 	result    *resultView                // the program's, with -o json
 	delivered *cretov1.FinishRunResponse // nil unless the node has delivered the work
@@ -79,6 +82,7 @@ func (r *agentRun) run(ctx context.Context, a *agentClient) error {
 	}
 	a.WaitForCluster() // until now, the address could be wrong
 	r.env.Infof("creto: run %d", s.ID())
+	r.started(s.ID())
 	r.command.Env["CRETO_RUN_ID"] = fmt.Sprint(s.ID())
 	r.requests = &requestWatcher{agentClient: a, sandbox: s, delivers: r.task.delivers()}
 	r.requests.fullScreen = r.options.HookClient != "" && r.command.Terminal != nil && !r.prints()
@@ -196,7 +200,7 @@ func (r *agentRun) work(ctx context.Context, a *agentClient, s *creto.Sandbox) (
 	r.deadline = time.Now().Add(r.timeout)
 	err := exitWith(ctx, 0, r.prepare(limited, a, s))
 	prepared := err == nil
-	if prepared {
+	if r.programStarted = prepared; prepared {
 		err = executeWith(limited, r.env, s, r.command, func(v resultView) error {
 			r.result = &v
 			return nil
@@ -267,8 +271,8 @@ func (r *agentRun) prepare(ctx context.Context, a *agentClient, s *creto.Sandbox
 		}
 	}
 	if r.upload != "" {
-		if err := s.UploadDir(ctx, r.upload, r.options.Dir, creto.UploadDirOptions{Skipped: warnSkipped(r.env)}); err != nil {
-			return fmt.Errorf("upload %s: %w", r.upload, err)
+		if err := r.uploadDir(ctx, s); err != nil {
+			return err
 		}
 	}
 	if r.task.delivers() {

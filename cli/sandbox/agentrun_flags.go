@@ -56,7 +56,7 @@ The run ends with the program, at an interrupt, or after --timeout, whose defaul
 	f.StringSliceVar(&r.options.Secrets, "secret", nil, "name of a node's secret that the run may use; repeatable")
 	r.task.flags(f)
 	f.StringVar(&r.options.Budget, "budget", "", "the most that the run's model calls may cost, such as 5USD (default: the template's)")
-	f.StringVar(&r.upload, "upload", "", "copy this directory's contents into the working directory")
+	f.StringVar(&r.upload, "upload", "", "copy this directory's contents into the working directory, except what git ignores")
 	f.StringVar(&r.download, "download", "", "copy the working directory to this new or empty directory at the end")
 	f.StringVar(&r.evidence, "evidence", "", "write the run's evidence to this new file")
 	f.StringArrayVarP(&command.env, "env", "e", nil, "environment variable, as NAME=VALUE; repeatable")
@@ -76,7 +76,15 @@ The run ends with the program, at an interrupt, or after --timeout, whose defaul
 		if err := cmp.Or(r.parse(c, command, args), r.checkPaths()); err != nil {
 			return err
 		}
-		return asAgent(c.Context(), env, func(a *agentClient) error { return r.run(c.Context(), a) })
+		if err := r.findIgnored(c.Context()); err != nil {
+			return err
+		}
+		return asAgent(c.Context(), env, func(a *agentClient) error {
+			if hasPublicLog(env.Getenv) {
+				return r.runInPublic(c.Context(), a)
+			}
+			return r.run(c.Context(), a)
+		})
 	}
 	return c
 }
@@ -93,6 +101,10 @@ func (r *agentRun) parse(c *cobra.Command, o commandOptions, args []string) (err
 	}
 	if err := numeral.Check(r.options.Budget); err != nil {
 		return exit.UsageError(fmt.Errorf("--budget %w", err))
+	}
+	if r.evidence != "" && hasPublicLog(env.Getenv) {
+		return exit.UsageError(errors.New("--evidence is refused in a job of a public or internal repository, whose readers can download its artifacts"),
+			"leave it out; the workload's owner downloads the evidence from the run's page")
 	}
 	if !path.IsAbs(o.dir) {
 		return exit.UsageError(fmt.Errorf("--workdir %q must be an absolute path in the sandbox", o.dir))

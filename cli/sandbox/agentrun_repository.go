@@ -5,8 +5,6 @@ import (
 	"context"
 	"fmt"
 	"net/url"
-	"os"
-	"path/filepath"
 	"strings"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
@@ -15,11 +13,12 @@ import (
 	creto "github.com/creto-systems/creto/sdk/go"
 )
 
-// trailerHook names the run and its person in every commit, also with --no-verify.
+// trailerHook names the run in every commit, also with --no-verify. The node names the run's person only
+// for a private repository.
 const trailerHook = `#!/bin/sh
 echo >>"$1" # the message of a merge has no final newline
 exec git interpret-trailers --in-place --if-exists addIfDifferent \
-	--trailer "Creto-Run: $CRETO_RUN_ID" --trailer "Requested-by: $CRETO_RUN_PERSON" "$1"
+	--trailer "Creto-Run: $CRETO_RUN_ID" ${CRETO_RUN_PERSON:+"--trailer=Requested-by: $CRETO_RUN_PERSON"} "$1"
 `
 
 // git runs a command of git in the working directory, and shows its messages.
@@ -92,28 +91,7 @@ func (r *agentRun) fetchSubmodules(ctx context.Context, s *creto.Sandbox) error 
 	return err
 }
 
-// configureCommits adds the trailers to commits, and keeps untracked uploads out of them.
+// configureCommits adds the trailers to commits.
 func (r *agentRun) configureCommits(ctx context.Context, s *creto.Sandbox) error {
-	if err := s.Upload(ctx, ".git/hooks/prepare-commit-msg", strings.NewReader(trailerHook), 0o755); err != nil || r.upload == "" {
-		return err
-	}
-	untracked, err := r.git(ctx, s, "git", "ls-files", "--others", "--exclude-standard", "-z")
-	if err != nil {
-		return explainGit(err, "list the uploaded files")
-	}
-	if _, err := os.Stat(filepath.Join(r.upload, ".git")); err == nil {
-		r.env.Infof("warning: --upload replaces the clone's .git, so the run will push your own unpushed commits and branches; press Ctrl-C to prevent that")
-	}
-	r.ignoredUploads = untracked
-	return s.Upload(ctx, ".git/info/exclude", strings.NewReader(excludePatterns(untracked)), 0o644)
-}
-
-// excludePatterns returns the lines of a gitignore file that match these paths, which end with NUL.
-func excludePatterns(paths string) string {
-	escape := strings.NewReplacer(`\`, `\\`, "*", `\*`, "?", `\?`, "[", `\[`, " ", `\ `, "\n", "?", "\r", "?")
-	var lines strings.Builder
-	for _, path := range strings.FieldsFunc(paths, func(c rune) bool { return c == 0 }) {
-		lines.WriteString("/" + escape.Replace(path) + "\n")
-	}
-	return lines.String()
+	return s.Upload(ctx, ".git/hooks/prepare-commit-msg", strings.NewReader(trailerHook), 0o755)
 }

@@ -23,7 +23,7 @@ import (
 
 const (
 	taskFile = guest.Home + "/task.md"
-	// maxShownCommand is how many characters of the command approvers and the pull request get.
+	// maxShownCommand is how many characters of the command approvers get.
 	maxShownCommand = 1000
 	// finishGrace is how long after the timeout the node saves the work without this command.
 	finishGrace = time.Minute
@@ -49,7 +49,7 @@ func (t *runTask) flags(f *pflag.FlagSet) {
 	f.StringVar(&t.branch, "branch", "", "continue this branch of --repo, and give the agent its review comments; implies --wait")
 	f.Uint32Var(&t.review, "review", 0, "continue this pull request of --repo, by its number, with its issue and open comments; implies --wait")
 	f.StringVar(&t.base, "base", "", "start from this branch of --repo, and open the pull request against it (default: the default branch)")
-	f.BoolVar(&t.publicAnswer, "public-answer", false, "post the agent's answer on the pull request also if the repository is public")
+	f.BoolVar(&t.publicAnswer, "public-answer", false, "post the agent's answer on the pull request also if the repository is public or internal")
 	f.BoolVar(&t.pullRequest, "pull-request", false, "open a draft pull request for the run's commits; implies --wait")
 	f.BoolVar(&t.wait, "wait", false, "wait for a free place; with --repo, push the work to a branch at the end, and wait for pushes that need approval")
 }

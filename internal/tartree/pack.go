@@ -19,7 +19,12 @@ import (
 // device or FIFO is recorded as a FIFO, which Extract skips, and is reported to special if that is
 // not nil.
 func Pack(w io.Writer, dir string, special func(name string)) error {
-	p := &packer{tar: tar.NewWriter(w), special: special, buf: make([]byte, bufferSize)}
+	return PackExcept(w, dir, special, nil)
+}
+
+// PackExcept is Pack without the files and directories for which exclude, if not nil, returns true.
+func PackExcept(w io.Writer, dir string, special func(name string), exclude func(name string) bool) error {
+	p := &packer{tar: tar.NewWriter(w), special: special, exclude: exclude, buf: make([]byte, bufferSize)}
 	if err := p.addChildren(dir, ""); err != nil {
 		return err
 	}
@@ -32,6 +37,7 @@ const bufferSize = 64 << 10
 type packer struct {
 	tar     *tar.Writer
 	special func(name string)
+	exclude func(name string) bool
 	buf     []byte
 }
 
@@ -50,6 +56,9 @@ func (p *packer) addChildren(dir, prefix string) error {
 }
 
 func (p *packer) add(file, name string) error {
+	if p.exclude != nil && p.exclude(name) {
+		return nil
+	}
 	info, err := os.Lstat(file)
 	if err != nil {
 		return err

@@ -23,13 +23,16 @@ var (
 type UploadDirOptions struct {
 	// Skipped, if not nil, is called for each socket, FIFO or device. These are not copied.
 	Skipped func(name string)
+	// Exclude, if not nil, returns true for each file or directory to leave out. It gets paths with
+	// slashes, relative to the local directory.
+	Exclude func(name string) bool
 }
 
 // UploadDir copies the contents of a local directory into remote, which it creates. It keeps empty
 // directories, symbolic links and modes, and replaces existing files. After an error, the files
 // that were complete remain.
 func (s *Sandbox) UploadDir(ctx context.Context, local, remote string, o UploadDirOptions) error {
-	return pipe(func(w io.Writer) error { return tartree.Pack(w, local, o.Skipped) }, func(r io.Reader) error {
+	return pipe(func(w io.Writer) error { return tartree.PackExcept(w, local, o.Skipped, o.Exclude) }, func(r io.Reader) error {
 		return upload(ctx, remote, r, func(ctx context.Context, c uploadChunk) error {
 			_, err := s.api.workspace.WriteSandboxArchive(ctx, &cretov1.WriteSandboxArchiveRequest{
 				Tenant: s.api.tenant[:], Claim: s.id, Path: remote, TransferId: c.id, Offset: c.offset, Data: c.data, Last: c.last, Cancel: c.cancel,

@@ -6,7 +6,6 @@ import (
 	"encoding/base64"
 	"fmt"
 	"net/url"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
@@ -125,10 +124,9 @@ func runGuidesJob(t *testing.T, job *shell, name string, number int) result {
 	}
 	expect.NoError(t, yaml.Unmarshal([]byte(readPage(t, "guides/sandbox-coding-agents").take(t, "runs-on").text), &workflow))
 	script := strings.NewReplacer("git-token", "gitea-token", "claude ", "claude --model "+provider.Claude+" ").Replace(workflow.Jobs[name].Steps[0].Run)
-	expect.NoError(t, os.RemoveAll(job.path("run.creto-run")))
 	cmd := exec.CommandContext(t.Context(), "bash", "-ec", script)
 	cmd.Dir = job.home
-	cmd.Env = append(slices.Clone(job.env), "PATH="+filepath.Dir(job.bin), "RUNNER_TEMP="+job.home, fmt.Sprint("NUMBER=", number),
+	cmd.Env = append(slices.Clone(job.env), "PATH="+filepath.Dir(job.bin)+":/usr/bin", fmt.Sprint("NUMBER=", number),
 		"GITHUB_SERVER_URL=https://"+gitea.Name, "GITHUB_REPOSITORY=Acme/Shop")
 	for i, variable := range cmd.Env {
 		if name == "review" && strings.HasPrefix(variable, "ACTIONS_ID_TOKEN_REQUEST_URL=") {
@@ -226,6 +224,7 @@ func (c *company) deliverWork(t *testing.T, s *shop, job *shell) {
 	wantText(t, s.file(t, branch, "seen"), "lib-1\nlogo-1\n")
 	wantText(t, s.Shell("git clone -q -b "+branch+" "+shopURL+" . && git lfs install --local && git lfs pull && cat icon.bin && git log"),
 		"later", "Fix the totals", "Save the uncommitted work", "Creto-Run: "+id, "Requested-by: ben")
+	job.creto(t, "sandbox", "evidence", "--run", id, "--out", "run.creto-run")
 	if budget := c.verifyRun(t, job, "run.creto-run", "Fix the issue").Budget; budget.Limit != "5" {
 		t.Errorf("got the budget %+v, want the template's", budget)
 	}
@@ -235,7 +234,7 @@ func (c *company) deliverWork(t *testing.T, s *shop, job *shell) {
 	t.Log("The guide's other job answers Ben's review.")
 	unfinished := reviewWork(t, s, job, pull)
 	s.wantBranches(t, "main", branch, unfinished)
-	wantText(t, job.creto(t, "verify", "run.creto-run", "--trust", c.operator.path("cluster/trust.txt")), "Answer the review")
+	wantText(t, ben.creto(t, "sandbox", "runs", "-o", "json"), "Answer the review")
 	for _, mail := range c.mail.Mails()[mails:] {
 		if strings.Contains(mail.Body, "/approvals/") {
 			t.Errorf("a run asked for approval: %s", mail.Body)

@@ -44,7 +44,7 @@ kill -TERM -- -$!`
 
 // answerReview ends Claude Code halfway in the first round, and finishes that work in the second.
 const answerReview = `grep -A2 '"status:1"' "$CRETO_TASK_FILE" | grep -q "Say how" && grep -q "off by a cent" "$CRETO_TASK_FILE" &&
-if test -e half; then git rm -q half && echo rounded >status && git commit -qam Explain; else touch half && kill -KILL $PPID; fi`
+if test -e half; then git rm -q half && echo rounded >status && git commit -qam Explain; else touch half && git add half && kill -KILL $PPID; fi`
 
 // tasks has the shell commands with which the model answers each prompt, one in each turn.
 var tasks = map[string][]string{
@@ -61,14 +61,16 @@ var tasks = map[string][]string{
 	"Fix the issue": {
 		`grep -q "Totals are wrong" ~/task.md && ! grep -q miner ~/task.md && cat lib/version logo.bin >seen`,
 		"echo fixed >status && git add . && git commit -qm 'Fix the totals'",
-		"git -C lib fetch -q origin && echo later >icon.bin",
+		"git -C lib fetch -q origin && echo later >icon.bin && git add icon.bin",
 	},
+	"Fix it in public":  {fixInPublic},
+	"Add the key":       {"echo ghp_$KEY >config && git add config && git commit -qm Configure"},
 	"Answer the review": {answerReview},
 	"Sign nothing":      {"echo unsigned >status && git commit -qam Unsigned && echo draft >notes && echo logo-2 >logo.bin"},
 	"Rebase on main":    {"git rebase -X theirs origin/main"},
 	"Polish forever":    slices.Repeat([]string{"echo shine >>polish"}, 100),
 	"Ship to main":      {pushAndGiveUp},
-	"Work all day": append([]string{"echo draft >notes && git push origin HEAD:refs/heads/agent/all-day"},
+	"Work all day": append([]string{"echo draft >notes && git add notes && git push origin HEAD:refs/heads/agent/all-day"},
 		slices.Repeat([]string{"until false; do sleep 1; done"}, 10)...),
 }
 

@@ -118,7 +118,7 @@ func TestRunLosesNoWork(t *testing.T) {
 	lane.System(t)
 	runDeliveryCases(t, []deliveryCase{
 		{"failure", testFailedProgram}, {"approval", testLateApproval}, {"denial", testDenial}, {"nested", testOtherDirectories},
-		{"no delivery", testNoDelivery},
+		{"no delivery", testNoDelivery}, {"uploaded clone", testUploadedClone},
 		{"killed job", func(d *deliveryTest) { testAbandonedRun(d, 5*time.Second, 0) }},
 	})
 }
@@ -148,13 +148,48 @@ func testFailedProgram(d *deliveryTest) {
 	upload := d.TempDir()
 	must(d.T, os.WriteFile(filepath.Join(upload, "my [key] *.env"), nil, 0o600))
 	r := d.want(<-d.start(`git checkout -qb side; git commit -qm Side --allow-empty; git checkout -q -
-touch new out.log .git/index.lock; exit 3`, "--upload", upload), 3, "the local branch side is saved as")
+echo new >status; touch new out.log .git/index.lock; exit 3`, "--upload", upload), 3, "not pushed: the local branch side", `not pushed: the new files "new"`)
 	d.wantRecord(r, `"exit_code": 3`)
-	d.wantGit(".gitignore\nnew\nstatus", "ls-tree", "--name-only", r.Branch)
-	if person := d.host.Git(d.name, "log", "-1", "--format=%(trailers:key=Requested-by,valueonly)", r.Branch); person == "" {
-		d.Error("the node's commit names no person")
+	d.wantGit("status", "diff", "--name-only", "main", r.Branch)
+	// Without an API, the repository is not known to be private.
+	d.wantGit("Creto-Run", "log", "-1", "--format=%(trailers:keyonly)", r.Branch)
+	d.wantGit(r.Branch, "for-each-ref", "--format=%(refname:short)", "refs/heads/agent")
+}
+
+// The upload is a clone with a branch of its own, an ignored file and a new one.
+func testUploadedClone(d *deliveryTest) {
+	upload := d.TempDir()
+	git := func(args ...string) { d.host.Git("", append([]string{"-C", upload}, args...)...) }
+	git("clone", filepath.Join(d.host.Root, d.name), ".")
+	git("branch", "draft", d.host.Git("", "-C", upload, "commit-tree", "-p", "main", "-m", "Draft", "main^{tree}"))
+	for _, name := range []string{"debug.log", "plan"} {
+		must(d.T, os.WriteFile(filepath.Join(upload, name), []byte("private"), 0o600))
 	}
-	d.wantGit("Side", "log", "-1", "--format=%s", d.branches()[1])
+	r := d.want(<-d.start(`test ! -e debug.log; test -e plan; echo new >status; git add .; git commit -qm New`, "--upload", upload), 0, "what git ignores: debug.log")
+	d.wantGit("New", "log", "--format=%s", "--all", "--not", "main")
+	d.wantGit("status", "diff", "--name-only", "main", r.Branch)
+
+	must(d.T, os.WriteFile(filepath.Join(upload, "status"), []byte("private"), 0o600))
+	d.want(<-d.start("true", "--upload", upload), 1, "--upload changes tracked files, which the run would publish: status")
+	ended := d.start("git commit -qam Mine; ! git push origin HEAD:refs/heads/agent/mine", "--upload", upload, "--wait=false")
+	d.denyFinding(`has the uploaded file \"status\"`)
+	d.want(<-ended, 0)
+	d.wantGit("New", "log", "--format=%s", "--all", "--not", "main")
+}
+
+// denyFinding denies the push that waits.
+func (d *deliveryTest) denyFinding(finding string) {
+	var id string
+	sandboxtest.Eventually(d, func() error {
+		if id = d.cluster.Run(d, "approval", "list", "--state", "pending", "-q"); id == "" {
+			return errors.New("no push waits")
+		}
+		return nil
+	})
+	if shown := d.cluster.Run(d, "approval", "show", id); !strings.Contains(shown, finding) {
+		d.Errorf("the request lacks %q:\n%s", finding, shown)
+	}
+	d.cluster.Run(d, "approval", "deny", id, "--as", "dev-approver", "--yes", "--reason", "No")
 }
 
 // Saving runs git after the program, and must not change the exit code or the record.
@@ -267,9 +302,8 @@ func testOtherDirectories(d *deliveryTest) {
 git checkout -qb side; echo side >status; git commit -qam Side; git checkout -q -
 echo own >status; git commit -qam Own; git merge side || true
 git init -q package; git -C package commit -qm First --allow-empty`), 8,
-		"left a merge or a rebase unfinished", workDir+"/package are not pushed", "the repository that was in "+workDir+"/package", "worktree "+workDir+"/trees/a is saved")
+		"left a merge or a rebase unfinished", workDir+"/package are not pushed", "the repository that was in "+workDir+"/package", "changes in the worktree "+workDir+"/trees/a")
 	d.wantGit(".gitignore\nstatus", "ls-tree", "--name-only", r.Branch)
-	d.wantGit("tree", "show", d.branches()[1]+":status")
 }
 
 // Each submodule hides its work from git status in another way.
@@ -291,9 +325,8 @@ func testReferenceClone(d *deliveryTest) {
 	r := d.want(<-d.start(`git init -q /tmp/library
 GIT_COMMITTER_DATE=2020-01-01T00:00:00Z git -C /tmp/library commit -qm Release --allow-empty; git -C /tmp/library tag v2
 git clone -q --depth 1 --branch v2 file:///tmp/library reference
-echo stashed >status; git stash -q; touch new`), 0, "the local stash is saved as", workDir+"/reference is left out")
+echo stashed >status; git stash -q; touch new; git add new`), 0, "not pushed: the local stash", workDir+"/reference is left out")
 	d.wantGit(".gitignore\nnew\nstatus", "ls-tree", "--name-only", r.Branch)
-	d.wantGit("stashed", "show", d.branches()[1]+":status")
 }
 
 func testStashConflict(d *deliveryTest) {

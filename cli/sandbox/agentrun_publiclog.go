@@ -1,0 +1,75 @@
+package sandbox
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+
+	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
+	"github.com/creto-systems/creto/internal/boundedfile"
+	"github.com/creto-systems/creto/sandbox/daemon/forge"
+)
+
+// maxEvent is above GitHub's limit for the payload of an event.
+const maxEvent = 32 << 20
+
+// hasPublicLog reports whether the command runs in a job of GitHub, Gitea or GitLab whose repository is
+// not known to be private. Those hosts show a job's log and artifacts to the repository's readers.
+func hasPublicLog(getenv func(string) string) bool {
+	if getenv("GITLAB_CI") == "true" {
+		return getenv("CI_PROJECT_VISIBILITY") != "private"
+	}
+	if getenv("GITHUB_ACTIONS") != "true" { // Gitea and Forgejo set it too
+		return false
+	}
+	var event struct{ Repository *forge.Repository }
+	text, err := boundedfile.Read(getenv("GITHUB_EVENT_PATH"), maxEvent)
+	return err != nil || json.Unmarshal(text, &event) != nil || !event.Repository.IsPrivate()
+}
+
+// A publicLog is an output that gets only a run's ID, branch, pull request and exit code.
+type publicLog struct {
+	*cmdenv.Env
+	run uint64 // 0 until the sandbox exists
+}
+
+// started tells a public log the run's ID.
+func (r *agentRun) started(id uint64) {
+	if r.public != nil {
+		r.public.run = id
+		r.public.Infof("creto: run %d", id)
+		r.public.Infof("creto: this job's repository is not private, so its log gets no output or details; see the run's page")
+	}
+}
+
+// runInPublic runs without any output, and then prints what the repository's readers may see.
+func (r *agentRun) runInPublic(ctx context.Context, a *agentClient) error {
+	env, out, errOut := r.env, r.env.Out, r.env.Err
+	r.public = &publicLog{Env: &cmdenv.Env{Out: out, Err: errOut, Settings: env.Settings}}
+	env.Out, env.Err, r.command.Stdout, r.command.Stderr = io.Discard, io.Discard, io.Discard, io.Discard
+	err := r.run(ctx, a)
+	env.Out, env.Err = out, errOut
+	if r.public.run == 0 { // the error is about the job's own settings, and no run's page has it
+		return err
+	}
+	branch, pull := r.delivered.GetBranch(), r.delivered.GetPullRequest()
+	for _, line := range [][2]string{{"branch", branch}, {"pull request", pull}} {
+		if line[1] != "" {
+			env.Infof("creto: %s: %s", line[0], oneLine(line[1]))
+		}
+	}
+	var printed error
+	if r.result != nil {
+		printed = env.PrintObject(resultView{Claim: r.result.Claim, ExitCode: r.result.ExitCode, Reason: r.result.Reason, Branch: branch, PullRequest: pull})
+	}
+	if err == nil {
+		return printed
+	}
+	failure := cmdenv.Explain(explain(err))
+	if !r.programStarted { // as above
+		return failure
+	}
+	return &exit.Failure{Code: failure.Code, Err: fmt.Errorf("run %d has failed with exit code %d; its page says why", r.public.run, failure.Code)}
+}

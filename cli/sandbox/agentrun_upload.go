@@ -1,0 +1,87 @@
+package sandbox
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/creto-systems/creto/cli/exit"
+	"github.com/creto-systems/creto/internal/gitignore"
+	"github.com/creto-systems/creto/sandbox/runspec"
+	creto "github.com/creto-systems/creto/sdk/go"
+)
+
+// findIgnored notes what --upload leaves out, before the run has cost anything.
+func (r *agentRun) findIgnored(ctx context.Context) (err error) {
+	if r.upload == "" {
+		return nil
+	}
+	if r.notUploaded, err = gitignore.Find(ctx, r.upload); err != nil {
+		return exit.LocalError(fmt.Errorf("--upload: %w", err))
+	}
+	return nil
+}
+
+// uploadDir copies the directory of --upload. With --repo, the clone keeps its own history.
+func (r *agentRun) uploadDir(ctx context.Context, s *creto.Sandbox) error {
+	if len(r.notUploaded) > 0 {
+		r.env.Infof("creto: the upload leaves out what git ignores: %s", nameSome(slices.Sorted(maps.Keys(r.notUploaded))))
+	}
+	exclude := func(name string) bool { return r.notUploaded[name] || r.repo != "" && path.Base(name) == ".git" }
+	if err := s.UploadDir(ctx, r.upload, r.options.Dir, creto.UploadDirOptions{Skipped: warnSkipped(r.env), Exclude: exclude}); err != nil {
+		return fmt.Errorf("upload %s: %w", r.upload, err)
+	}
+	if r.repo == "" {
+		return nil
+	}
+	return r.markUploads(ctx, s)
+}
+
+// markUploads keeps the uploaded files out of commits, and lists them for the node's check of each push.
+func (r *agentRun) markUploads(ctx context.Context, s *creto.Sandbox) error {
+	changed, err := r.git(ctx, s, "git", "diff", "--name-only", "-z", "--no-renames", "--ignore-submodules=untracked")
+	if err != nil {
+		return explainGit(err, "compare the upload with the clone")
+	}
+	if changed != "" && r.task.delivers() { // the agent's changes to them could not be told from the upload's
+		return exit.LocalError(fmt.Errorf("--upload changes tracked files, which the run would publish: %s", nameSome(splitAtNUL(changed))),
+			"push those changes to a branch and pass it as --base, or upload only new files")
+	}
+	if r.ignoredUploads, err = r.git(ctx, s, "git", "ls-files", "--others", "--exclude-standard", "-z"); err != nil {
+		return explainGit(err, "list the uploaded files")
+	}
+	added := splitAtNUL(r.ignoredUploads)
+	if changed == "" && len(added) == 0 {
+		return nil
+	}
+	if err := s.Upload(ctx, ".git/info/exclude", strings.NewReader(excludePatterns(added)), 0o644); err != nil {
+		return err
+	}
+	return s.Upload(ctx, runspec.UploadsFile, strings.NewReader(runspec.ListUploads(append(added, splitAtNUL(changed)...))), 0o644)
+}
+
+// excludePatterns returns the lines of a gitignore file that match these paths.
+func excludePatterns(paths []string) string {
+	escape := strings.NewReplacer(`\`, `\\`, "*", `\*`, "?", `\?`, "[", `\[`, " ", `\ `, "\n", "?", "\r", "?")
+	var lines strings.Builder
+	for _, path := range paths {
+		lines.WriteString("/" + escape.Replace(path) + "\n")
+	}
+	return lines.String()
+}
+
+func splitAtNUL(text string) []string {
+	return strings.FieldsFunc(text, func(c rune) bool { return c == 0 })
+}
+
+func nameSome(paths []string) string {
+	const maxShown = 5
+	text := strings.Join(paths[:min(len(paths), maxShown)], ", ")
+	if len(paths) > maxShown {
+		text += fmt.Sprintf(" and %d more", len(paths)-maxShown)
+	}
+	return oneLine(text)
+}
