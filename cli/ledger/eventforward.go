@@ -76,7 +76,9 @@ inference.settle includes the calls that were resolved by hand. Reversals have t
 			if o.file != "" || o.syslog.Addr != "" {
 				return runForwardOCSF(cmd.Context(), env, &o)
 			}
-			if o.kafka.Brokers = splitList(o.brokers); !cmd.Flags().Changed("kafka-tls") {
+			if o.kafka.Brokers = splitList(o.brokers); cmd.Flags().Changed("kafka-tls") {
+				o.kafka.Plaintext = !o.kafka.TLS
+			} else {
 				o.kafka.TLS = kafka.NeedsTLS(o.kafka.Brokers)
 			}
 			return runForward(cmd.Context(), env, &o)

@@ -10,10 +10,12 @@ import (
 	"io"
 	"net"
 	"slices"
+	"strconv"
 	"strings"
 	"sync/atomic"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/sasl"
 	"github.com/twmb/franz-go/pkg/sasl/oauth"
 	"github.com/twmb/franz-go/pkg/sasl/plain"
@@ -41,6 +43,40 @@ func NeedsTLS(brokers []string) bool {
 		}
 		return !loopback.IsHost(host)
 	})
+}
+
+// dialLoopback connects without TLS. A broker on loopback can name any host as a partition's leader.
+func dialLoopback(ctx context.Context, network, broker string) (net.Conn, error) {
+	if err := checkLoopback(broker); err != nil {
+		return nil, err
+	}
+	return (&net.Dialer{Timeout: pingTimeout}).DialContext(ctx, network, broker)
+}
+
+func checkLoopback(broker string) error {
+	if NeedsTLS([]string{broker}) {
+		return fmt.Errorf("broker %s is not on loopback, and would get the events unencrypted; pass --kafka-tls, or --kafka-tls=false to allow that", broker)
+	}
+	return nil
+}
+
+// checkAdvertised finds at the start the brokers that dialLoopback would refuse.
+func (s *Sink) checkAdvertised(ctx context.Context) error {
+	if s.config.usesTLS() || s.config.Plaintext {
+		return nil
+	}
+	req := kmsg.NewPtrMetadataRequest()
+	req.Topics = []kmsg.MetadataRequestTopic{} // nil means all
+	resp, err := req.RequestWith(ctx, s.client.SeedBrokers()[0])
+	if err != nil {
+		return nil // another seed has answered the ping, and the dialer still checks each broker
+	}
+	for _, b := range resp.Brokers {
+		if err := checkLoopback(net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port)))); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (c *Config) usesTLS() bool {
@@ -74,6 +110,8 @@ func (c *Config) securityOptions(secrets *credentials) ([]kgo.Opt, error) {
 			return nil, err
 		}
 		opts = append(opts, kgo.DialTLSConfig(config))
+	} else if !c.Plaintext {
+		opts = append(opts, kgo.Dialer(dialLoopback))
 	}
 	if name := c.mechanism(); name != "" {
 		m, err := c.sasl(secrets)
@@ -161,6 +199,9 @@ func (s *Sink) Ping(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, s.pingTimeout)
 	defer cancel()
 	err := s.secrets.hide(s.client.Ping(ctx))
+	if err == nil {
+		err = s.checkAdvertised(ctx)
+	}
 	if err == nil {
 		return nil
 	}

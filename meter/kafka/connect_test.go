@@ -11,6 +11,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"strings"
@@ -139,6 +140,33 @@ func TestOnlyLoopbackNeedsNoTLS(t *testing.T) {
 	} {
 		if got := NeedsTLS(strings.Fields(brokers)); got != want {
 			t.Errorf("%s: got %t, want %t", brokers, got, want)
+		}
+	}
+}
+
+// LOCALHOST stands for another host: it is not one of the names that count as loopback, yet a wrong
+// connection would reach only the test's own broker.
+func TestAdvertisedBrokerGetsNoPlaintextUnasked(t *testing.T) {
+	lane.Integration(t)
+	broker := startBroker(t)
+	port := netip.MustParseAddrPort(broker.ListenAddrs()[0]).Port()
+	broker.ControlKey(kmsg.Metadata.Int16(), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		broker.KeepControl()
+		resp := req.ResponseKind().(*kmsg.MetadataResponse)
+		resp.Brokers = []kmsg.MetadataResponseBroker{{Host: "LOCALHOST", Port: int32(port)}}
+		return resp, nil, true
+	})
+	for _, plaintext := range []bool{false, true} {
+		s, err := openSink(t, broker, Config{Plaintext: plaintext})
+		if err != nil {
+			t.Fatal(err)
+		}
+		atStart := s.Ping(t.Context())
+		_, later := s.client.Broker(0).Request(t.Context(), kmsg.NewPtrApiVersionsRequest())
+		for _, err := range []error{atStart, later} {
+			if (err == nil) != plaintext || err != nil && !strings.Contains(err.Error(), "would get the events unencrypted") {
+				t.Errorf("with Plaintext %t: got %v", plaintext, err)
+			}
 		}
 	}
 }

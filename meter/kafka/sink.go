@@ -36,6 +36,8 @@ type Config struct {
 	User    string // SASL user name
 	Secret  string // SASL password
 
+	// Plaintext allows connections without TLS to brokers beyond loopback.
+	Plaintext bool
 	// Mechanism is the SASL mechanism. The default is ScramSHA512 with a User, and none without.
 	Mechanism string
 	// Token returns the current token for OAuthBearer. It is called for each connection.
