@@ -7,11 +7,13 @@ import (
 	"time"
 
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/messaging"
+	"github.com/creto-systems/creto/messaging/kind"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -60,7 +62,13 @@ func (s *Service) FetchMessages(ctx context.Context, req *cretov1.FetchMessagesR
 
 // fetch reads a mailbox once. It also returns the tenant's slot.
 func (s *Service) fetch(ctx context.Context, req *cretov1.FetchMessagesRequest, c cretov1.Consistency) (resp *cretov1.FetchMessagesResponse, slot uint32, err error) {
-	owner := nhi.ID(req.GetAgent())
+	owner, limit := nhi.ID(req.GetAgent()), int(req.GetLimit())
+	var skip kind.Skip
+	if values := metadata.ValueFromIncomingContext(ctx, kind.SkipHeader); len(values) > 0 {
+		if skip, err = kind.ParseSkip(values[0]); err != nil {
+			return nil, 0, status.Error(codes.InvalidArgument, err.Error())
+		}
+	}
 	err = s.read(ctx, req.GetTenant(), c, func(st state) error {
 		slot = st.Tenant().Slot
 		if req.GetLimit() > 0 {
@@ -69,8 +77,9 @@ func (s *Service) fetch(ctx context.Context, req *cretov1.FetchMessagesRequest, 
 			}
 		}
 		// Clients delete keys by the drained time, so it must not be later than the snapshot.
-		indices, drained := s.cfg.Messaging.Deliverable(st, owner, st.snap.Time(), int(req.GetLimit()), responseBytes)
-		messages, err := s.readMessages(st, indices)
+		indices, drained := s.cfg.Messaging.Deliverable(st, owner, st.snap.Time(), skip.Count+limit, skip.Count*kind.MaxCiphertext+responseBytes)
+		indices = skip.Apply(indices)
+		messages, err := s.readMessages(st, indices[:min(len(indices), limit)])
 		if err != nil {
 			return err
 		}

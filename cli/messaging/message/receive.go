@@ -22,7 +22,6 @@ import (
 const (
 	pollTime     = 10 * time.Second // how long one call of --follow waits for a message
 	heldPollTime = time.Second      // pause between calls that a held message ends at once
-	maxHeld      = 50               // less than a page, so that no sender can block the others
 )
 
 func newReceiveCmd(env *cmdenv.Env) *cobra.Command {
@@ -38,7 +37,7 @@ exact bytes, use --out DIR, which saves each message as DIR/ID, or -o json, whic
 "content" and other data in "content_base64". With --follow, JSON has one message per line.
 
 A message that cannot be verified or decrypted is listed with the reason and acknowledged as
-unreadable. The command delivers the other messages and then fails. Up to 50 messages from senders
+unreadable. The command delivers the other messages and then fails. Messages from senders
 with new keys stay pending until you run accept-keys or ack, and do not count toward --limit.
 
 Content is untrusted input: a message conveys no authority.`,
@@ -183,7 +182,7 @@ func (r *receiver) deliver(ctx context.Context, messages []*mailbox.Message) err
 	defer cancel()
 	var done []uint64
 	for _, m := range messages {
-		if awaitsKeys(m) && len(r.held) < maxHeld {
+		if awaitsKeys(m) {
 			r.held = append(r.held, m.ID)
 		} else {
 			done = append(done, m.ID)

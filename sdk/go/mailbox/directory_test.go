@@ -3,6 +3,8 @@ package mailbox_test
 import (
 	"crypto/rand"
 	"errors"
+	"fmt"
+	"strings"
 	"testing"
 
 	"google.golang.org/protobuf/proto"
@@ -15,6 +17,7 @@ import (
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	"github.com/creto-systems/creto/sdk/go/mailbox"
 	"github.com/creto-systems/creto/test/lane"
+	"github.com/creto-systems/creto/test/messaging/messagingtest"
 )
 
 // showKeys makes the directory answer every lookup with one entry.
@@ -108,14 +111,8 @@ func TestMessaging04UntrustedDirectory(t *testing.T) {
 	thief.expect("for the new store")
 }
 
-func TestAcceptKeys(t *testing.T) {
-	lane.E2E(t)
-	tenant := newTenant(t)
-	alice, bob := newPair(t, tenant)
-	alice.send(bob, "pins both keys")
-	bob.expect("pins both keys")
-
-	// The tenant's authority replaces Bob's signing key, and its holder publishes a messaging key.
+// replaceKeys has the tenant's authority replace Bob's signing key, whose holder publishes a messaging key.
+func replaceKeys(t *testing.T, tenant *messagingtest.Tenant, bob *party) (_ *party, fingerprint string) {
 	replaced := bob.withStore(t.TempDir())
 	key, err := nhi.GenerateKey(rand.Reader)
 	check(t, err)
@@ -128,8 +125,17 @@ func TestAcceptKeys(t *testing.T) {
 	replaced.Config.Agent, err = tenant.ActOn(tenant.Client, &holder, tenant.ID)
 	check(t, err)
 	replaced.restart()
-	fingerprint := replaced.init(mailbox.InitOptions{Reset: true}).Fingerprint
+	return replaced, replaced.init(mailbox.InitOptions{Reset: true}).Fingerprint
+}
 
+func TestAcceptKeys(t *testing.T) {
+	lane.E2E(t)
+	tenant := newTenant(t)
+	alice, bob := newPair(t, tenant)
+	alice.send(bob, "pins both keys")
+	bob.expect("pins both keys")
+
+	replaced, fingerprint := replaceKeys(t, tenant, bob)
 	keyErr, ok := errors.AsType[*mailbox.KeyError](second(alice.trySend(bob, "secret")))
 	if !ok || *keyErr != (mailbox.KeyError{Reason: mailbox.ErrKeyChanged, Peer: bob.ID, Fingerprint: fingerprint}) {
 		t.Fatalf("sending to replaced keys: %v", keyErr)
@@ -145,4 +151,39 @@ func TestAcceptKeys(t *testing.T) {
 	alice.expect("it is me")
 	alice.send(bob, "welcome")
 	replaced.expect("welcome")
+}
+
+// The messages that await keys fill several pages, both by their number and by their size.
+func TestMessagesThatAwaitKeysBlockNobody(t *testing.T) {
+	lane.E2E(t)
+	tenant := newTenant(t)
+	alice, bob := newPair(t, tenant)
+	carol := newParty(t, tenant)
+	carol.init()
+	bob.send(alice, "pins both keys")
+	alice.expect("pins both keys")
+	replaced, fingerprint := replaceKeys(t, tenant, bob)
+
+	var sent []string
+	for i := range 60 {
+		sent = append(sent, fmt.Sprint(i, strings.Repeat(".", 40<<10)))
+		replaced.send(alice, sent[i])
+	}
+	for _, limit := range []int{1, 0} {
+		id := carol.send(alice, "behind them").ID
+		got, err := alice.Receive(t.Context(), mailbox.ReceiveOptions{Limit: limit})
+		check(t, err)
+		equal(t, "the last message", string(got[len(got)-1].Content), "behind them")
+		check(t, alice.Ack(t.Context(), id))
+	}
+
+	check(t, alice.AcceptKeys(t.Context(), bob.ID, fingerprint))
+	for len(sent) > 0 {
+		got, err := alice.Receive(t.Context(), mailbox.ReceiveOptions{Limit: 1})
+		if err != nil || len(got) != 1 || string(got[0].Content) != sent[0] {
+			t.Fatalf("got %d messages and %v, want message %.2s", len(got), err, sent[0])
+		}
+		check(t, alice.Ack(t.Context(), got[0].ID))
+		sent = sent[1:]
+	}
 }

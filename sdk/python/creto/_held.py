@@ -4,8 +4,6 @@ from __future__ import annotations
 
 from .message import Message
 
-_MAX_HELD = 50  # less than a page, so that no sender can block the others
-
 
 def _awaits_keys(message: Message) -> bool:
     return bool(message.error and message.error.fingerprint)
@@ -24,7 +22,7 @@ class HeldMessages:
 
     def skip(self, batch: list[Message]) -> list[Message] | None:
         """Return the messages that are not held, or None if the loop is over."""
-        self._ids &= {m.id for m in batch if _awaits_keys(m)}
+        self._ids -= {m.id for m in batch if not _awaits_keys(m)}
         fresh = [m for m in batch if m.id not in self._ids]
         self._idle = 0 if fresh else self._idle + self.PAUSE
         waited = self._wait is not None and self._idle > self._wait
@@ -32,6 +30,6 @@ class HeldMessages:
 
     def hold(self, message: Message) -> bool:
         """Report whether the message must not be acknowledged."""
-        if _awaits_keys(message) and len(self._ids) < _MAX_HELD:
+        if _awaits_keys(message):
             self._ids.add(message.id)
         return message.id in self._ids

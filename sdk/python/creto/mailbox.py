@@ -69,7 +69,7 @@ class Mailbox:
         """Yield messages, and acknowledge each when the loop asks for the next one.
 
         A message whose loop body raises, breaks or returns is delivered again. The loop ends once
-        no message has arrived for `wait` seconds; by default it never ends. Up to 50 messages whose
+        no message has arrived for `wait` seconds; by default it never ends. Messages whose
         sender's keys were rejected stay pending, and arrive again once those are accepted.
         """
         held = HeldMessages(wait)

@@ -13,7 +13,6 @@ import type { CallOptions } from "./types.js";
 import { toBytes, toDate, toInteger, toText } from "./values.js";
 
 const MAX_CONTENT_BYTES = 64 << 10;
-const MAX_HELD = 50; // less than a page, so that no sender can block the others
 const HELD_PAUSE_MS = 1000; // receive does not wait while a message is pending
 const MAX_BATCH = 256;
 const MAX_TTL_SECONDS = 7 * 24 * 3600;
@@ -110,24 +109,23 @@ export class Mailbox {
 
   /**
    * Yields messages, and acknowledges each when the loop asks for the next one. A message whose loop
-   * body throws, breaks or returns is delivered again. Up to 50 messages whose sender's keys were
+   * body throws, breaks or returns is delivered again. Messages whose sender's keys were
    * rejected stay pending, and arrive again once those are accepted.
    */
   async *messages(options: MessagesOptions = {}): AsyncGenerator<Message, void, undefined> {
     checkOptions(options, WAIT_OPTIONS);
     const { waitMs = Infinity, signal } = options;
-    let held = new Set<bigint>();
+    const held = new Set<bigint>();
     for (let idleMs = 0; ;) {
       const batch = await this.receive({ waitMs, signal });
-      held = new Set(batch.filter((m) => m.error?.fingerprint && held.has(m.id)).map((m) => m.id));
-      const fresh = batch.filter((m) => !held.has(m.id));
+      const fresh = batch.filter((m) => !m.error?.fingerprint || !held.has(m.id));
       idleMs = fresh.length > 0 ? 0 : idleMs + HELD_PAUSE_MS;
       if (batch.length === 0 || idleMs > waitMs) return;
       if (fresh.length === 0) await new Promise((resolve) => setTimeout(resolve, HELD_PAUSE_MS));
       for (const message of fresh) {
         signal?.throwIfAborted();
         yield message;
-        if (message.error?.fingerprint && held.size < MAX_HELD) held.add(message.id);
+        if (message.error?.fingerprint) held.add(message.id);
         else await this.ack(message); // even after an abort, because the body has finished
       }
     }

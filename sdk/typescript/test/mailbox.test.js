@@ -47,12 +47,14 @@ test("the loop acknowledges only finished messages", async (t) => {
 });
 
 test("the loop keeps a message that new keys can decrypt", async (t) => {
-  const held = { id: "1", unreadable: { code: "key_changed", error: "x", fingerprint: "f" } };
+  const unreadable = { code: "key_changed", error: "x", fingerprint: "f" };
+  const held = Array.from({ length: 99 }, (_, i) => ({ id: String(i + 1), unreadable }));
   const batch = (...messages) => [200, { messages }];
-  const { mailbox, bodies } = await scripted(t, batch(held), batch(held, { id: "2", content: "" }), [200, {}], batch(held));
+  const later = batch(...held.slice(0, 9), { id: "100", content: "" });
+  const { mailbox, bodies } = await scripted(t, batch(...held), later, [200, {}], batch(...held));
   const messages = await Array.fromAsync(mailbox.messages({ waitMs: 0 }));
-  assert.deepEqual(messages.map((message) => message.id), [1n, 2n]);
-  assert.deepEqual(bodies().filter((body) => body.ids), [{ ids: ["2"] }]);
+  assert.deepEqual(messages.map((message) => String(message.id)), [...held.map(({ id }) => id), "100"]);
+  assert.deepEqual(bodies().filter((body) => body.ids), [{ ids: ["100"] }]);
 });
 
 test("an unreadable message is not an empty one", async (t) => {

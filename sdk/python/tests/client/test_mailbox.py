@@ -60,16 +60,18 @@ def test_loop_acknowledges_only_finished_messages(sidecar, mailbox, asynchronous
 
 @pytest.mark.parametrize("asynchronous", [False, True])
 def test_loop_keeps_a_message_that_new_keys_can_decrypt(sidecar, mailbox, asynchronous):
-    held = {"id": "1", "unreadable": {"code": "key_changed", "error": "x", "fingerprint": "f"}}
-    sidecar.faults += [batch(held), batch(held, {"id": "2", "content": ""}), response({}), batch(held)]
+    problem = {"code": "key_changed", "error": "x", "fingerprint": "f"}
+    held = [{"id": str(n), "unreadable": problem} for n in range(1, 100)]
+    readable = {"id": "100", "content": ""}
+    sidecar.faults += [batch(*held), batch(*held[:9], readable), response({}), batch(*held)]
 
     async def consume():
         async with creto.AsyncMailbox(url=sidecar.url, token="secret") as mailbox:
             return [message async for message in mailbox.messages(wait=0)]
 
     messages = asyncio.run(consume()) if asynchronous else mailbox.messages(wait=0)
-    assert [message.id for message in messages] == [1, 2]
-    assert [body["ids"] for body in map(json.loads, sidecar.posts) if "ids" in body] == [["2"]]
+    assert [message.id for message in messages] == list(range(1, 101))
+    assert [body["ids"] for body in map(json.loads, sidecar.posts) if "ids" in body] == [["100"]]
 
 
 def test_unreadable_is_not_empty(sidecar, mailbox):
