@@ -8,8 +8,13 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/creto-systems/creto/internal/grpcweb"
+	messagekind "github.com/creto-systems/creto/messaging/kind"
+	"github.com/creto-systems/creto/meter/budgetapi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
+
+// serviceHeaders are the headers of HTTP requests that services read as metadata.
+var serviceHeaders = []string{budgetapi.ExecutionHeader, messagekind.SkipHeader}
 
 // mountGRPCWeb adds the routes that the proto files describe, and the OpenAPI document does not.
 func mountGRPCWeb(mux *http.ServeMux, h http.Handler) { mux.Handle("POST "+grpcweb.Prefix+"/", h) }
@@ -25,5 +30,6 @@ func newGRPCWeb(conn *grpc.ClientConn) http.Handler {
 		}
 		return nil
 	}
-	return &grpcweb.Handler{Conn: conn, Allow: allow, Headers: []string{"authorization", noReceiptHeader}, MaxRequest: maxMessage}
+	headers := append([]string{"authorization", noReceiptHeader}, serviceHeaders...)
+	return &grpcweb.Handler{Conn: conn, Allow: allow, Headers: headers, MaxRequest: maxMessage}
 }

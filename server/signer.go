@@ -48,11 +48,17 @@ func (g signer) callerID(ctx context.Context, tenant nhi.ID) nhi.ID {
 
 // submitForToken signs one event for a token's holder and commits it. The result may have no receipt.
 func (g signer) submitForToken(ctx context.Context, tenant nhi.ID, token *registry.Token, ev edge.TokenEvent) (*cretov1.Result, error) {
+	var nonce [16]byte
+	rand.Read(nonce[:]) // never fails
+	return g.submitWithNonce(ctx, tenant, token, ev, nonce)
+}
+
+func (g signer) submitWithNonce(ctx context.Context, tenant nhi.ID, token *registry.Token, ev edge.TokenEvent, nonce [16]byte) (*cretov1.Result, error) {
 	e := &nhi.Event{
 		V: 1, LedgerID: g.s.identity.LedgerID, Tenant: tenant, Kind: ev.Kind, Agent: token.Agent, Link: cmp.Or(ev.Link, token.Link), Account: ev.Account,
 		ID: edge.TokenEventID(tenant, token.Agent, ev.Key), ClientTime: g.s.now(), Body: ev.Body, Gateway: &nhi.Gateway{Token: token.ID, Intent: ev.Intent},
+		Nonce: nonce,
 	}
-	rand.Read(e.Nonce[:]) // never fails
 	signed, err := g.signOne(e, ev.Addenda)
 	if err != nil {
 		return nil, err

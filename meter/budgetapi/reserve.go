@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
 	"github.com/creto-systems/creto/ledger"
@@ -25,6 +26,10 @@ import (
 )
 
 const defaultTTL = 5 * time.Minute
+
+// ExecutionHeader has a random ID that a client keeps while it resends one Reserve request. Without it, a
+// node cannot tell a resent request from another caller's with the same idempotency key.
+const ExecutionHeader = "creto-execution-id"
 
 // Reserve takes a lease on the full amount for the caller's token.
 func (s *service) Reserve(ctx context.Context, req *cretov1.ReserveRequest) (*cretov1.ReserveResponse, error) {
@@ -60,7 +65,8 @@ func (s *service) Reserve(ctx context.Context, req *cretov1.ReserveRequest) (*cr
 	if err != nil {
 		return nil, err
 	}
-	r, err := s.Submit(ctx, tenant, token, Event{Key: key, Kind: kind.Reserve, Account: account, Body: body})
+	execution := strings.Join(metadata.ValueFromIncomingContext(ctx, ExecutionHeader), ",")
+	r, err := s.Submit(ctx, tenant, token, Event{Key: key, Kind: kind.Reserve, Account: account, Body: body, Execution: execution})
 	if err != nil {
 		return nil, err
 	}

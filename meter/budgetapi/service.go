@@ -30,6 +30,8 @@ type Event struct {
 	Kind    string
 	Account nhi.ID
 	Body    []byte
+	// Execution, if it is set, identifies one call of a client, which may send it several times.
+	Execution string
 }
 
 // Config names the service's dependencies. The caller is authorized before a method runs.
@@ -38,7 +40,8 @@ type Config struct {
 	Meter *meter.Meter
 	// Token returns the caller's agent or service token.
 	Token func(ctx context.Context, tenant nhi.ID) (*registry.Token, error)
-	// Submit signs an event for a token and returns its result once it is committed.
+	// Submit signs an event for a token and returns its result once it is committed. The event of the
+	// same execution is no duplicate.
 	Submit func(ctx context.Context, tenant nhi.ID, token *registry.Token, e Event) (*cretov1.Result, error)
 	// AwaitsRestore reports whether the kill switch of a restore would refuse a token's event with an
 	// unused key. Optional.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"strings"
 
 	"github.com/grpc-ecosystem/grpc-gateway/v2/runtime"
@@ -30,6 +31,8 @@ const (
 type Config struct {
 	// Conn leads to the node's own services, which see the caller's token and decide.
 	Conn *grpc.ClientConn
+	// Headers names, in lower case, the request headers that the services get as metadata.
+	Headers []string
 	// Gateway, if set, records usage instead of Conn.
 	Gateway cretov1.GatewayServiceClient
 	// Opens says whether a token opens anything of a tenant now.
@@ -76,7 +79,9 @@ func New(ctx context.Context, cfg Config) (http.Handler, error) {
 		runtime.WithMarshalerOption(runtime.MIMEWildcard, &runtime.JSONPb{
 			MarshalOptions: answerJSON, UnmarshalOptions: protojson.UnmarshalOptions{},
 		}),
-		runtime.WithIncomingHeaderMatcher(func(string) (string, bool) { return "", false }), // but for Authorization, which always goes along
+		runtime.WithIncomingHeaderMatcher(func(name string) (string, bool) { // Authorization always goes along
+			return name, slices.Contains(cfg.Headers, strings.ToLower(name))
+		}),
 		runtime.WithOutgoingHeaderMatcher(func(string) (string, bool) { return "", false }),
 		runtime.WithErrorHandler(func(_ context.Context, _ *runtime.ServeMux, _ runtime.Marshaler, w http.ResponseWriter, r *http.Request, err error) {
 			p := problemOf(err)
