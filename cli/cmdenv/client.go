@@ -42,7 +42,7 @@ func (env *Env) DialNodes(ctx context.Context, addrs []string, attempts int) (*c
 	if s.CA == "" && !creto.IsURL(addrs[0]) {
 		return nil, exit.UsageError(errors.New("no trust bundle"), "pass the cluster's CA certificate with --ca FILE or CRETO_CA")
 	}
-	o := creto.Options{Addrs: addrs, CA: s.CA, Cert: s.Cert, Key: s.key, Attempts: attempts}
+	o := creto.Options{Addrs: addrs, CA: s.CA, Cert: s.Cert, Key: s.key, Attempts: attempts, SkipScaleCheck: true}
 	if err := env.Settings.authenticate(ctx, &o); err != nil {
 		return nil, err
 	}

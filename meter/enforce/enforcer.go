@@ -71,6 +71,8 @@ type Config struct {
 	Authorities Authorities
 	// Recalls tells which leases the ledger wants back; without them each is spent from until its time is over.
 	Recalls Recalls
+	// Meters, if it is set, is asked by Budget. Nothing is spent of a meter for which it returns an error.
+	Meters interface{ CheckMeter(meter string) error }
 	// Owner names who signs, and on which ledger: a journal is good for no other.
 	Owner string
 	// Journal is the file that says, after a crash, how much was spent at most. Without one a crash leaves the rest of the leases
@@ -155,6 +157,11 @@ func New(c Config) (*Enforcer, error) {
 // Budget returns what can be spent of a meter at an account. Dimensions (provider, model, …) are recorded with what is spent; keep one
 // Budget for each set of them. The first spend asks for a lease.
 func (e *Enforcer) Budget(account nhi.ID, meter string, dims ...kind.Dim) *Budget {
+	if meters := e.cfg.Meters; meters != nil {
+		if err := meters.CheckMeter(meter); err != nil {
+			return &Budget{pool: &pool{e: e, account: account, meter: meter}, slot: noSlot, err: err}
+		}
+	}
 	key := poolKey{account, meter}
 	e.mu.RLock()
 	p := e.pools[key]

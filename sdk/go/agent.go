@@ -19,7 +19,8 @@ import (
 )
 
 // Quantity is an amount of one meter as it is signed and stored: N counts 10^-scale of the meter's
-// unit. gpu_seconds has the scale 3, so its N is a duration's Milliseconds.
+// unit. gpu_seconds has the scale 3, so its N is a duration's Milliseconds. A program must declare
+// such a scale in [Options.Scales].
 type Quantity = verify.Quantity
 
 // AgentConfig says who acts, for whom, and where it is charged. Client, Signer, ID and Tenant are required.
@@ -350,6 +351,9 @@ func (a *Agent) Usage(ctx context.Context, quantities ...Quantity) (*Result, err
 // price or policy declares are logged. The others go in an addendum, which can be erased.
 func (a *Agent) UsageWith(ctx context.Context, body kind.UsageBody, opts ...EventOption) (*Result, error) {
 	b, opts, err := encodeUsage(a.newSplitter(ctx), body, opts)
+	if err == nil {
+		err = a.checkScales(ctx, body.Quantities)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -57,6 +57,9 @@ type Opened struct {
 // If a policy change has voided the Key's request, policy decides again, as in Approvals.Request.
 // A request with a Key or Supersedes needs a client that may read the agent's requests.
 func (a *Agent) RequestApproval(ctx context.Context, r Request, opts ...EventOption) (*Opened, error) {
+	if err := r.checkScales(ctx, a.c.Client, a.c.Tenant); err != nil {
+		return nil, err
+	}
 	for {
 		opened, err := a.requestOnce(ctx, r, opts)
 		found, ok := errors.AsType[*voidedError](err)

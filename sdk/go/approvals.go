@@ -135,6 +135,9 @@ func (a *Approvals) request(ctx context.Context, r Request, execution string) (*
 	if r.TTL != 0 && (r.TTL < kind.MinTTL || r.TTL > kind.MaxTTL) {
 		return nil, nil, fmt.Errorf("request approval: TTL %s is outside %s to %s", r.TTL, kind.MinTTL, kind.MaxTTL)
 	}
+	if err := r.checkScales(ctx, a.client, a.tenant); err != nil {
+		return nil, nil, err
+	}
 	action, err := r.action()
 	if err != nil {
 		return nil, nil, fmt.Errorf("request approval: %w", err)

@@ -22,7 +22,7 @@ const (
 	maxUsageTotal = 192 << 10
 	// sealingOverhead is the estimated size of an addendum's wrapped key, nonce and tag.
 	sealingOverhead = 160
-	// declaredTimeout limits how long AddUsage waits for the declared dimensions.
+	// declaredTimeout limits how long AddUsage waits for the declared dimensions, or for a meter.
 	declaredTimeout = 30 * time.Second
 )
 
@@ -84,8 +84,15 @@ func (b *Batch) add(kind string, body []byte, opts []EventOption, maxTotal int) 
 }
 
 // AddUsage puts one usage event into the batch, as [Agent.UsageWith] makes it. At most once for each
-// batch, it asks a node which dimensions are declared.
+// batch, it asks a node which dimensions are declared. It also reads the definition of a new meter.
 func (b *Batch) AddUsage(body kind.UsageBody, opts ...EventOption) error {
+	if err := b.agent.checkScales(context.Background(), body.Quantities); err != nil {
+		return err
+	}
+	return b.addUsage(body, opts...)
+}
+
+func (b *Batch) addUsage(body kind.UsageBody, opts ...EventOption) error {
 	if a := b.agent; b.splitter == nil {
 		b.splitter = &dimension.Splitter{Cache: &a.declared, Read: func() (dimension.Declared, error) {
 			ctx, cancel := context.WithTimeout(context.Background(), declaredTimeout)

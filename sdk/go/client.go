@@ -67,6 +67,14 @@ type Options struct {
 	// Now is the clock that certificates are checked with; nil = time.Now.
 	Now func() time.Time
 
+	// Scales declares, by meter, how many decimal places the program's amounts and results have. With
+	// {"gpu_seconds": 3}, 3600 is 3.6 seconds. Usage and reservations get a *ScaleError unless their meter
+	// has the declared scale, which by default is 0. A caller who may not read meters is checked only
+	// against the standard ones.
+	Scales map[string]int
+	// SkipScaleCheck is for programs that convert every amount with its meter's definition themselves.
+	SkipScaleCheck bool
+
 	// Window fixes the flow control window, in bytes. By default gRPC sizes it with pings, which
 	// suits downloads but doubles the packets of small calls.
 	Window int32
@@ -80,6 +88,7 @@ type Client struct {
 	creds    *Credentials
 	attempts int
 	timeout  time.Duration
+	scales   *scales
 	// recalls has connections of its own for the streams of recalls. They never end, and a connection carries only so many calls at a time.
 	recalls *Client
 
@@ -159,7 +168,7 @@ var reconnect = grpc.ConnectParams{
 }
 
 func newClient(o *Options) *Client {
-	c := &Client{creds: o.Credentials, attempts: o.Attempts, timeout: o.AttemptTimeout}
+	c := &Client{creds: o.Credentials, attempts: o.Attempts, timeout: o.AttemptTimeout, scales: newScales(o)}
 	switch token := o.Token; {
 	case c.creds != nil:
 	case o.TokenSource != nil:

@@ -8,6 +8,9 @@
 //	agent, err := creto.Connect(ctx, creto.AgentConfig{Client: client, Signer: key, ID: id, Link: link, Tenant: tenant, Account: account})
 //	result, err := agent.Usage(ctx, creto.Quantity{Meter: "tokens", N: 1200})
 //
+// Amounts are integers. For a meter that counts fractions of its unit, such as gpu_seconds, declare their scale in
+// [Options.Scales].
+//
 // An agent that has only an API token uses [Client.Approvals]. [Approvals.Run] requests approval for an action, waits, claims
 // the grant, runs the action and reports the result. [Client.Sandboxes] creates sandboxes, runs commands in them and
 // transfers files.

@@ -21,10 +21,10 @@ import (
 )
 
 // Enforcer returns an enforcer that decides and spends as this agent, in this program. Run it, and keep one for each agent. Of the
-// configuration, Ledger, Authorities, Recalls and Owner are filled in.
+// configuration, Ledger, Authorities, Recalls, Meters and Owner are filled in.
 func (a *Agent) Enforcer(c enforce.Config) (*enforce.Enforcer, error) {
 	f := newEnforced(a, c)
-	c.Ledger, c.Authorities, c.Recalls = f, f, f
+	c.Ledger, c.Authorities, c.Recalls, c.Meters = f, f, f, f
 	c.Owner = fmt.Sprintf("%s/%s/%s/%s", a.c.LedgerID, a.c.Tenant, a.c.ID, a.c.Link)
 	return enforce.New(c)
 }
@@ -44,6 +44,8 @@ var (
 	_ enforce.Recalls     = enforced{}
 	_ enforce.Authorities = enforced{}
 )
+
+func (f enforced) CheckMeter(meter string) error { return f.a.checkEnforcedScale(meter) }
 
 func (f enforced) Sign(events []enforce.Event) ([]byte, error) {
 	b := f.a.NewBatch()
@@ -68,7 +70,7 @@ func addEnforced(b *Batch, ev enforce.Event) error {
 	if err != nil {
 		return err
 	}
-	return b.AddUsage(*body, WithAccount(ev.Account))
+	return b.addUsage(*body, WithAccount(ev.Account))
 }
 
 func (f enforced) Send(ctx context.Context, request []byte) ([]enforce.Result, error) {

@@ -134,6 +134,7 @@ func newFakeNode(t testing.TB, ca *spiffe.CA, submit func(n int, r *cretov1.Subm
 func dial(t testing.TB, ca *spiffe.CA, o Options) *Client {
 	t.Helper()
 	o.CAPEM = bundleOf(t, ca).PEM()
+	o.SkipScaleCheck = o.Scales == nil // most fake nodes have no meters
 	c, err := Dial(t.Context(), o)
 	if err != nil {
 		t.Fatal(err)

@@ -8,7 +8,8 @@ import (
 	"github.com/creto-systems/creto/meter/kind"
 )
 
-// Lease is an amount of one meter that is set aside for its holder to spend without asking again.
+// Lease is an amount of one meter that is set aside for its holder to spend without asking again. Its
+// amounts and its settlements have the meter's scale, which [Options.Scales] declares.
 type Lease struct {
 	ID      uint64
 	Meter   string
@@ -21,6 +22,9 @@ type Lease struct {
 // naming the level that has no room; QuotaRefusal reads that from the error.
 func (a *Agent) Reserve(ctx context.Context, meter string, want, least uint64, ttl time.Duration, opts ...EventOption) (*Lease, error) {
 	b, err := kind.ReserveBody{Meter: meter, Want: want, Min: least, TTL: int64(ttl)}.Encode()
+	if err == nil {
+		err = a.c.Client.checkScale(ctx, a.c.Tenant, meter)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("make reservation: %w", err)
 	}
@@ -61,7 +65,8 @@ func (a *Agent) CloseLease(ctx context.Context, lease, spent uint64, opts ...Eve
 	return c, nil
 }
 
-// QuotaRefusal returns the counter that had no room, from the error of a refused spend.
+// QuotaRefusal returns the counter that had no room, from the error of a refused spend. It can be a
+// budget in billionths of a currency; [Client.FormatAmount] gives its amounts in their unit.
 func QuotaRefusal(err error) (*kind.Refusal, bool) {
 	r, ok := refusedDetail(err)
 	if !ok {

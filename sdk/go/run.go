@@ -25,6 +25,12 @@ func (e *NotApprovedError) Error() string {
 	if e.Approval.Response != "" {
 		s += fmt.Sprintf(": %q", e.Approval.Response)
 	}
+	switch e.Approval.Outcome {
+	case ApprovalExecuted:
+		s += "; the action has run, so use a new idempotency key only for another action"
+	case ApprovalClaimed, ApprovalFailed, ApprovalUnknown:
+		s += "; check whether the action took effect, and if it did not, request it with a new idempotency key"
+	}
 	return s
 }
 

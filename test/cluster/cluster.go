@@ -231,6 +231,7 @@ func (c *Cluster) dial(token string, admin bool, addrs ...string) (*creto.Client
 	if len(addrs) == 1 {
 		o.Attempts = 1
 	}
+	o.SkipScaleCheck = true // tests give the stored integers, also while no node answers
 	client, err := creto.Dial(context.Background(), o)
 	if err == nil {
 		c.conns = append(c.conns, client)
