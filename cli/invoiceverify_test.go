@@ -26,6 +26,13 @@ func TestVerifyWrongInvoice(t *testing.T) {
 	want(exit.Different, "give a total of 36.00 EUR", "--trust", "trust.txt")
 	want(exit.Different, `"verdict": "wrong"`, "--trust", "trust.txt", "-o", "json")
 
+	if err := os.WriteFile("INV-000001.pdf", []byte("%PDF-1.7\n%\xe2\xe3\xcf\xd3\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if code, _, stderr := runApp(t, nil, "invoice", "verify", "INV-000001.pdf"); code != exit.Local || !strings.Contains(stderr, "such as INV-000001.json") {
+		t.Errorf("a PDF: got exit code %d and %q, want the name of the JSON file", code, stderr)
+	}
+
 	text, err := os.ReadFile("INV-000001.json")
 	if err == nil {
 		err = os.WriteFile("INV-000001.json", []byte(strings.ReplaceAll(string(text), `"31.00"`, `"36.00"`)), 0o600)

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"strings"
 	"time"
 
@@ -135,6 +136,10 @@ func readInvoice(path string) (*invoice.Invoice, error) {
 	if isInvoiceNumber(path) {
 		return nil, exit.LocalError(fmt.Errorf("the file of invoice %s is required", path), "write it with `creto invoice download "+path+"`")
 	}
+	if isPDF(path) {
+		return nil, exit.LocalError(fmt.Errorf("%s is a PDF, which only shows an invoice; pass the invoice's JSON file, such as %s",
+			path, strings.TrimSuffix(path, filepath.Ext(path))+".json"), "get it from the issuer, or write it with `creto invoice download NUMBER`")
+	}
 	text, err := textfile.Read(path, invoicing.MaxSize)
 	if err != nil {
 		return nil, exit.LocalError(fmt.Errorf("read invoice: %w", err))
@@ -144,6 +149,22 @@ func readInvoice(path string) (*invoice.Invoice, error) {
 		return nil, exit.LocalError(fmt.Errorf("read invoice %s: %w", path, err))
 	}
 	return inv, nil
+}
+
+// isPDF reports whether a regular file starts as a PDF does. It reads nothing from a pipe.
+func isPDF(path string) bool {
+	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() {
+		return false
+	}
+	f, err := os.Open(path)
+	if err != nil {
+		return false
+	}
+	defer f.Close()
+	const magic = "%PDF-"
+	head := make([]byte, len(magic))
+	_, err = f.ReadAt(head, 0)
+	return err == nil && string(head) == magic
 }
 
 // createInvoice writes an invoice to a file that must not exist.

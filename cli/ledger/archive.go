@@ -55,7 +55,7 @@ func newLedgerArchiveCmd(env *cmdenv.Env) *cobra.Command {
 		Use: "archive", Short: "Write the tenant's events to the archive now", Args: cmdenv.NoArgs,
 		Long: `Write all events so far to the cluster's archive, and wait until they were read back. Without this
 command, the cluster archives an event within about an hour. The command fails if an earlier object is
-missing, and warns if it cannot list them. Check a copy of the archive with creto verify DIR.
+missing, and exits with code 9 if it cannot list them. Check a copy of the archive with creto verify DIR.
 
 A missing object can stop archiving and eviction. If no copy of it exists, a tenant admin or the
 tenant's authority passes --accept-loss. That records the loss of the objects that are missing now,

@@ -170,8 +170,14 @@ func (o *auditOptions) build(c *cobra.Command, env *cmdenv.Env, m audit.Manifest
 		}
 	}
 	err = runAudit(c.Context(), env, b, o.export != "", o.out, func(ctx context.Context) (*audit.Summary, error) { return b.Build(ctx, m, o.out) })
-	if err != nil || m.Replay == nil || m.Replay.Changed == 0 {
+	if err != nil || m.Replay == nil {
 		return err
+	}
+	if m.Replay.Undecidable > 0 {
+		env.Incomplete("the pack is written, but %d of %d calls are undecidable", m.Replay.Undecidable, m.Replay.Total)
+	}
+	if m.Replay.Changed == 0 {
+		return nil
 	}
 	return &exit.Failure{
 		Code: exit.Consistency, Err: fmt.Errorf("%d of %d decisions differ from the policy of their day", m.Replay.Changed, m.Replay.Total),

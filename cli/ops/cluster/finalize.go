@@ -63,8 +63,8 @@ can be rolled back. Afterward, binaries that do not support the level cannot run
 Below level 8, an upgraded node serves no clients.
 
 The command fails if any voter is unreachable or does not support the next level. Use --check for
-a dry run. Requires an admin key (--as or CRETO_ADMIN). The change is recorded in the system log
-before it takes effect.`,
+a dry run, which exits with code 9 if a voter does not answer. Requires an admin key (--as or
+CRETO_ADMIN). The change is recorded in the system log before it takes effect.`,
 		Example: "  creto cluster finalize --check\n  creto cluster finalize --as admin.key",
 		RunE: func(c *cobra.Command, _ []string) error {
 			if check {
