@@ -35,7 +35,7 @@ func Run(ctx context.Context, env *cmdenv.Env) int {
 		return exit.OK
 	}
 	f := cmdenv.Explain(err)
-	env.ExplainBudget(f)
+	env.ExplainLimit(f)
 	if h := cmp.Or(env.Settings.HintOfLink(err), env.AgentTokenHint(err), env.OldKeyHint(err)); h != "" {
 		f.Hints = append(f.Hints, h)
 	}

@@ -201,7 +201,7 @@ func parseFeature(ctx context.Context, env *cmdenv.Env, s string) (f kind.Stripe
 	if f.Period = p; words[2] == "unlimited" {
 		return f, nil
 	}
-	amount, err := limits.ParseLimit("limit", words[2])
+	amount, err := limits.ParseAmount("limit", words[2])
 	if err != nil {
 		return f, exit.UsageError(err)
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/creto-systems/creto/ledger/verify"
 	messaging "github.com/creto-systems/creto/messaging/kind"
 	meter "github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/meter/limits"
 	"github.com/creto-systems/creto/meter/money"
 	"github.com/creto-systems/creto/nhi/registry"
 	oversight "github.com/creto-systems/creto/oversight/kind"
@@ -115,7 +116,7 @@ func describeDetail(r *creto.RefusedError) []string {
 	switch why := decodeRefusal(r); {
 	case why == nil:
 	case why.Cause == refusal.Quota:
-		return describeQuota(why.Meter, "")
+		return describeQuota(why.Meter, limits.Meter{}, "")
 	case why.Cause == refusal.KillSwitch:
 		return []string{why.Hint}
 	case why.Oversight != nil:
@@ -137,7 +138,7 @@ func describeDetail(r *creto.RefusedError) []string {
 }
 
 // describeQuota describes a refusal by a quota or, if currency is not empty, by a budget in money.
-func describeQuota(q *meter.Refusal, currency string) []string {
+func describeQuota(q *meter.Refusal, m limits.Meter, currency string) []string {
 	level := "account " + q.Account.String()
 	if !q.Link.IsZero() {
 		level = "the budget of delegation " + q.Link.String()
@@ -152,6 +153,8 @@ func describeQuota(q *meter.Refusal, currency string) []string {
 	noun, unit, amount := "quota", q.Meter, func(n uint64) string { return Count(n).String() }
 	if currency != "" {
 		noun, unit, amount = "budget", currency, func(n uint64) string { return money.Number(n, currency) }
+	} else if m.Definition.GetScale() > 0 {
+		unit, amount = "of "+q.Meter, m.InUnit
 	}
 	s := fmt.Sprintf("%s has %s of %s %s left for %s (%s charged, %s reserved)",
 		level, amount(q.Remaining), amount(q.Limit), unit, span, amount(q.Charged), amount(q.Open))

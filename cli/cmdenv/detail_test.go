@@ -8,7 +8,8 @@ import (
 
 	"github.com/creto-systems/creto/ledger/refusal/refusaltest"
 	meter "github.com/creto-systems/creto/meter/kind"
-	"github.com/creto-systems/creto/meter/money"
+	"github.com/creto-systems/creto/meter/limits"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
 	"github.com/creto-systems/creto/test/clitest"
 )
@@ -18,14 +19,17 @@ func TestRefusals(t *testing.T) {
 	for _, c := range refusaltest.Cases {
 		kinds = append(kinds, c.Kind)
 	}
-	env := &Env{currencies: func(name string) string {
-		code, _ := money.Currency(name)
-		return code
+	env := &Env{meters: func(name string) *cretov1.Meter {
+		m, _ := limits.StandardMeters(name)
+		if m.Definition != nil {
+			m.Definition.Standard = true
+		}
+		return m.Definition
 	}}
 	clitest.Golden(t, "testdata/refusals.golden", refusaltest.Run(t, kinds, func(c refusaltest.Case) refusaltest.Answer {
 		result := &creto.Result{State: creto.StateSequenced, Outcome: c.Outcome, Detail: c.Detail}
 		f := Explain(&creto.RefusedError{Kind: c.Kind, Result: result})
-		env.ExplainBudget(f)
+		env.ExplainLimit(f)
 		v := ViewError(f)
 		details, err := json.Marshal(v.Details)
 		if err != nil {

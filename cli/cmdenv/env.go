@@ -11,6 +11,7 @@ import (
 
 	"github.com/creto-systems/creto/access/names"
 	"github.com/creto-systems/creto/nhi"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
 // Env is one run of the program: everything it may touch is here, so that a test can run it whole.
@@ -36,7 +37,7 @@ type Env struct {
 	names     nameCache
 	labels    func(names.Kind, []nhi.ID) map[string]string // by the text of the ID
 
-	currencies func(meter string) string
+	meters func(name string) *cretov1.Meter
 }
 
 // Infof writes one line to stderr.

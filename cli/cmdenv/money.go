@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 	"sync"
 
 	"google.golang.org/grpc/codes"
@@ -14,6 +13,7 @@ import (
 	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/internal/paging"
 	"github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/meter/limits"
 	"github.com/creto-systems/creto/meter/money"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -23,48 +23,51 @@ import (
 // BudgetHint shows the syntax of a budget.
 const BudgetHint = "write a budget as AMOUNT CURRENCY/PERIOD, such as 5USD/day or 0.50EUR/hour"
 
-// enableCurrencies lets the command find out which meters count money. It asks the cluster at most
-// once per meter, and only about names such as cost_usd.
-func (env *Env) enableCurrencies(ctx context.Context) {
+// enableMeters lets the command read the units of meters. It asks the cluster at most once per meter.
+func (env *Env) enableMeters(ctx context.Context) {
 	var known sync.Map
-	env.currencies = func(meter string) string {
-		code, ok := money.Currency(meter)
-		if !ok {
-			return ""
-		}
-		lookup, _ := known.LoadOrStore(meter, sync.OnceValue(func() bool {
+	env.meters = func(name string) *cretov1.Meter {
+		lookup, _ := known.LoadOrStore(name, sync.OnceValue(func() *cretov1.Meter {
 			ctx, cancel := context.WithTimeout(ctx, labelTimeout)
 			defer cancel()
 			client, err := env.dial(ctx)
 			if err != nil {
-				return false
+				return nil
 			}
 			defer client.Close()
-			return CheckMoneyMeter(ctx, client, env.Settings.Tenant, meter) == nil
+			m, _ := limits.ReadMeter(ctx, client, env.Settings.Tenant, name)
+			return m.Definition
 		}))
-		if !lookup.(func() bool)() {
-			return ""
-		}
-		return code
+		return lookup.(func() *cretov1.Meter)()
 	}
+}
+
+// meter returns a meter, without a definition if that cannot be read.
+func (env *Env) meter(name string) limits.Meter {
+	if env.meters == nil || kind.CheckMeter(name) != nil {
+		return limits.Meter{Name: name}
+	}
+	return limits.Meter{Name: name, Definition: env.meters(name)}
 }
 
 // Currency returns the currency of a standard money meter. It returns "" for any other meter, and
 // if the definition cannot be read.
 func (env *Env) Currency(meter string) string {
-	if env.currencies == nil {
+	code, ok := money.Currency(meter)
+	if !ok {
 		return ""
 	}
-	return env.currencies(meter)
+	if d := env.meter(meter).Definition; !d.GetStandard() || d.GetRetired() {
+		return ""
+	}
+	return code
 }
 
-// Quantity formats a stored integer for people: as money if the meter counts money.
-func (env *Env) Quantity(meter string, n uint64) string {
-	if code := env.Currency(meter); code != "" {
-		return money.Format(n, code)
-	}
-	return strconv.FormatUint(n, 10)
-}
+// HasUnit reports whether a meter stores fractions of its unit, so that Quantity shows the unit.
+func (env *Env) HasUnit(meter string) bool { return env.meter(meter).Definition.GetScale() > 0 }
+
+// Quantity formats a stored integer for people: as money, or in the unit of a meter with a scale.
+func (env *Env) Quantity(meter string, n uint64) string { return env.meter(meter).Format(n) }
 
 // CheckMoneyMeter returns an error unless a name such as cost_usd is a standard money meter in the
 // tenant.
@@ -106,13 +109,13 @@ func CheckBudget(ctx context.Context, env *Env, client *creto.Client, tenant nhi
 	return nil
 }
 
-// ExplainBudget replaces the hints of a refusal by a budget with hints in money.
-func (env *Env) ExplainBudget(f *exit.Failure) {
+// ExplainLimit replaces the hints of a refusal by a budget or a quota with hints in the meter's unit.
+func (env *Env) ExplainLimit(f *exit.Failure) {
 	r, ok := errors.AsType[*creto.RefusedError](f.Err)
 	if !ok || f.Code != exit.Quota {
 		return
 	}
-	if q, err := kind.DecodeRefusal(r.Result.Detail); err == nil && env.Currency(q.Meter) != "" {
-		f.Hints = describeQuota(q, env.Currency(q.Meter))
+	if q, err := kind.DecodeRefusal(r.Result.Detail); err == nil && env.HasUnit(q.Meter) {
+		f.Hints = describeQuota(q, env.meter(q.Meter), env.Currency(q.Meter))
 	}
 }

@@ -63,7 +63,7 @@ type Identified interface{ QuietID() string }
 //
 // Names come from the json tags; a field tagged table:"-" is left out of tables. In a field
 // tagged table:"account", "identity" or "customer", tables show names instead of IDs. A Count
-// tagged table:"quantity" is shown as money if the field Meter beside it names a money meter, and
+// tagged table:"quantity" is shown in the unit of the meter that the field Meter beside it names, and
 // so is a Count in a map by meter. table:"limit" is the same, but a table shows "unlimited" if the
 // field Unlimited beside it is true.
 func (env *Env) PrintObject(v Identified) error {

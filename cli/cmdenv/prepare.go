@@ -40,7 +40,7 @@ func (env *Env) Prepare(c *cobra.Command) (err error) {
 		return nil
 	}
 	env.enableLabels(c.Context())
-	env.enableCurrencies(c.Context())
+	env.enableMeters(c.Context())
 	if account := s.Values["account"]; account != "" {
 		if s.Account, err = env.ResolveAccount(c.Context(), account); err != nil {
 			return fmt.Errorf("%s: %w", s.From["account"], err)

@@ -1,7 +1,6 @@
 package meter
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"strconv"
@@ -26,20 +25,10 @@ type amount struct {
 	stored *uint64
 }
 
-// parseAmount checks the syntax of a measured amount. resolveAmounts sets *stored.
+// parseAmount checks the syntax of an amount. resolveAmounts sets *stored. A plain number sets it at
+// once, so that a usage error needs no connection.
 func parseAmount(what, text string, stored *uint64) (amount, error) {
 	a, err := limits.ParseAmount(what, text)
-	return newAmount(a, stored, err)
-}
-
-// parseLimit is parseAmount for a limit, or an addition to one.
-func parseLimit(what, text string, stored *uint64) (amount, error) {
-	a, err := limits.ParseLimit(what, text)
-	return newAmount(a, stored, err)
-}
-
-// newAmount sets *stored at once for a plain number, so that a usage error needs no connection.
-func newAmount(a limits.Amount, stored *uint64, err error) (amount, error) {
 	if err == nil && a.Plain() {
 		*stored, err = a.Stored(limits.Meter{})
 	}
@@ -112,42 +101,5 @@ func echoLimits(env *cmdenv.Env, m limits.Meter, amounts []amount) {
 	}
 	for _, a := range amounts {
 		env.Infof("%s", a.Describe(m))
-	}
-}
-
-// explainScales gives, beside a table of stored integers, the figures of scaled meters in their units.
-func explainScales(ctx context.Context, env *cmdenv.Env, cl *creto.Client, tenant nhi.ID, counters []*cretov1.Counter) {
-	if env.Settings.Quiet || env.Settings.Output != "table" {
-		return
-	}
-	meters := map[string]limits.Meter{}
-	for _, c := range counters {
-		m, ok := meters[c.GetMeter()]
-		if !ok {
-			m, _ = limits.ReadMeter(ctx, cl, tenant, c.GetMeter()) // the table is complete without it
-			meters[c.GetMeter()] = m
-		}
-		if m.Definition.GetScale() > 0 && env.Currency(m.Name) == "" { // the table shows money as money
-			env.Infof("%s has scale %d: the limit %d (%s) is %s, and %s remain", m.Name, m.Definition.GetScale(), c.GetLimit(), c.GetPeriod(), m.InUnit(c.GetLimit()), m.InUnit(c.GetRemaining()))
-		}
-	}
-}
-
-// explainSums says, beside a table of sums, what the integers of each scaled meter count. filter is the
-// query's only meter, or empty.
-func explainSums(ctx context.Context, env *cmdenv.Env, cl *creto.Client, tenant nhi.ID, filter string, rows []*cretov1.UsageRow) {
-	if env.Settings.Quiet || env.Settings.Output != "table" {
-		return
-	}
-	seen := map[string]bool{"": true}
-	for _, row := range rows {
-		name := cmp.Or(row.GetMeter(), filter)
-		if seen[name] {
-			continue
-		}
-		seen[name] = true
-		if m, err := limits.ReadMeter(ctx, cl, tenant, name); err == nil && m.Definition.GetScale() > 0 && env.Currency(name) == "" {
-			env.Infof("the sums of %s count %s each: %d is %s", name, m.InUnit(1), row.GetSum(), m.InUnit(row.GetSum()))
-		}
 	}
 }

@@ -143,7 +143,7 @@ on the account.` + amountHelp,
 				return err
 			}
 			b := kind.QuotaBody{Account: account.ID, Meter: args[1]}
-			limit, err := parseLimit("limit", args[2], &b.Limit)
+			limit, err := parseAmount("limit", args[2], &b.Limit)
 			if err != nil {
 				return err
 			}
@@ -155,7 +155,7 @@ on the account.` + amountHelp,
 				b.Period = 0
 			}
 			err = o.parse(&b, func(flag, text string, to *uint64) error {
-				a, err := parseLimit(flag, text, to)
+				a, err := parseAmount(flag, text, to)
 				amounts = append(amounts, a)
 				return err
 			})
@@ -221,7 +221,6 @@ func newQuotaGetCmd(env *cmdenv.Env) *cobra.Command {
 				env.SayRead(r.GetRead())
 				sayRaises(env, r.GetCounters())
 				sayDefaults(env, r.GetCounters())
-				explainScales(ctx, env, cl, nhi.ID(tenant), r.GetCounters())
 				return cmdenv.PrintList(env, cmdenv.Map(r.GetCounters(), counterOf))
 			})
 		},

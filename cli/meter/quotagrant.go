@@ -62,7 +62,7 @@ or quota.grant on the account.` + quotaPathHelp + amountHelp,
 			b := kind.CreditBody{Priority: o.priority, Reason: o.reason, Void: o.void}
 			var amounts []amount
 			if len(args) == 2 {
-				a, err := parseLimit("amount", strings.TrimPrefix(args[1], "+"), &b.Amount)
+				a, err := parseAmount("amount", strings.TrimPrefix(args[1], "+"), &b.Amount)
 				if err != nil {
 					return err
 				}

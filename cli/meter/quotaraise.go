@@ -84,7 +84,7 @@ func (o *raiseFlags) parse(ctx context.Context, env *cmdenv.Env, args []string) 
 	if p, err = parseQuotaPath(ctx, env.ResolveAccount, args[0]); err != nil {
 		return p, by, err
 	}
-	if by, err = parseLimit("amount", strings.TrimPrefix(args[1], "+"), new(uint64)); err != nil {
+	if by, err = parseAmount("amount", strings.TrimPrefix(args[1], "+"), new(uint64)); err != nil {
 		return p, by, err
 	}
 	switch {

@@ -38,7 +38,7 @@ or quota.share on the account.` + quotaPathHelp + amountHelp,
 			if b.For, err = env.ResolveAccount(c.Context(), args[1]); err != nil {
 				return err
 			}
-			share, err := parseLimit("amount", args[2], &b.Amount)
+			share, err := parseAmount("amount", args[2], &b.Amount)
 			if err != nil {
 				return err
 			}

@@ -17,7 +17,6 @@ import (
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/genai"
 	"github.com/creto-systems/creto/meter/kind"
-	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
@@ -237,7 +236,6 @@ A negative amount counts as an event of amount 0. "creto meter query" subtracts 
 					req.ToTimeNs = now.Truncate(time.Hour).Add(time.Hour).UnixNano()
 				}
 				r, err = creto.Answer(ctx, cl, cretov1.NewMeterServiceClient(cl).StreamUsage, req, progress)
-				explainSums(ctx, env, cl, nhi.ID(tenant), o.meter, r.GetRows())
 				return err
 			})
 			if err != nil {
@@ -248,6 +246,9 @@ A negative amount counts as an event of amount 0. "creto meter query" subtracts 
 			}
 			env.SayRead(r.GetRead())
 			return cmdenv.PrintList(env, cmdenv.Map(r.GetRows(), func(p *cretov1.UsageRow) usageRow {
+				if p.GetMeter() == "" && env.Settings.Output == "table" && env.HasUnit(o.meter) {
+					p.Meter = o.meter // the table takes the unit from the row
+				}
 				return usageRow{
 					cmdenv.InstantNs(p.GetFromTimeNs()), cmdenv.InstantNs(p.GetToTimeNs()), cmdenv.IDOf(p.GetAccount()), cmdenv.IDOf(p.GetAgent()), cmdenv.HashOf(p.GetLinkId()),
 					p.GetMeter(), cmdenv.Count(p.GetSum()), cmdenv.Count(p.GetCount()), r.GetExact(), asOfRead(r.GetRead()),

@@ -70,7 +70,7 @@ func (u Unit) Parse(text string) (uint64, error) {
 	if u.Currency != "" {
 		return ParseAmount(u.Currency, text)
 	}
-	a, err := limits.ParseLimit("the amount", text)
+	a, err := limits.ParseAmount("the amount", text)
 	if err != nil {
 		return 0, err
 	}

@@ -22,9 +22,13 @@ type Amount struct {
 	number                uint64 // if it is plain
 }
 
-// ParseAmount checks the syntax of an amount. what names it in errors.
+// ParseAmount checks the syntax of an amount, and refuses 1.250, which can mean 1250.
+// what names it in errors.
 func ParseAmount(what, text string) (a Amount, err error) {
 	a = Amount{what: what, text: text}
+	if err := numeral.Check(text); err != nil {
+		return a, fmt.Errorf("%s %w", what, err)
+	}
 	if strings.Trim(text, "0123456789_") == "" {
 		a.whole = strings.ReplaceAll(text, "_", "")
 		if a.number, err = strconv.ParseUint(a.whole, 10, 63); err != nil {
@@ -39,15 +43,6 @@ func ParseAmount(what, text string) (a Amount, err error) {
 	}
 	a.whole, a.fraction, a.unit = strings.ReplaceAll(m[1], "_", ""), strings.ReplaceAll(m[2], "_", ""), m[3]
 	return a, nil
-}
-
-// ParseLimit is ParseAmount for a limit, where 1.250 can mean 1250. A measured amount is a program's
-// output, and can have three decimals.
-func ParseLimit(what, text string) (Amount, error) {
-	if err := numeral.Check(text); err != nil {
-		return Amount{}, fmt.Errorf("%s %w", what, err)
-	}
-	return ParseAmount(what, text)
 }
 
 // Plain reports whether the amount is a whole number without a unit.

@@ -26,9 +26,9 @@ func TestAmounts(t *testing.T) {
 		scale uint32
 		want  string
 	}{
-		{"5", 6, "write 5USD, or 0.000005USD if"}, {"5", 0, "5"}, {"0", 6, "0"}, {"1.125", 3, "1125"},
+		{"5", 6, "write 5USD, or 0.000005USD if"}, {"5", 0, "5"}, {"0", 6, "0"}, {"1.1250", 3, "1125"}, {"1.125", 3, "write 1.1250 or 1125"},
 		{"5.0", 6, "5000000"}, {"5usd", 6, "5000000"}, {"1_000.25 USD", 2, "100025"}, {".5", 1, "5"}, {"7.0", 0, "7"},
-		{"0.001", 2, "too many decimal places"}, {"1.000", 0, "too many decimal places"}, {"5EUR", 2, `unit of meter spend is "USD"`},
+		{"0.001", 2, "too many decimal places"}, {"1000.000", 0, "too many decimal places"}, {"5EUR", 2, `unit of meter spend is "USD"`},
 		{"5k", 0, `is in "k"`}, {"0,5", 2, "not a whole number"}, {"-1", 2, "not a whole number"}, {"USD", 2, "not a whole number"},
 		{"9223372036855.0", 6, "stores at most 9223372036854.775807 USD"},
 	} {
@@ -81,7 +81,7 @@ func TestSpelledLimitsAreReadBack(t *testing.T) {
 		unit := []string{"s", "GiB.s", "USD", "KWD", "1k", "%", "MB/s"}[random.IntN(7)]
 		m := Meter{"m", &cretov1.Meter{Unit: unit, Scale: random.Uint32N(10)}}
 		want := random.Uint64() >> (1 + random.IntN(63))
-		a, err := ParseLimit("limit", m.Spell(want))
+		a, err := ParseAmount("limit", m.Spell(want))
 		if got, stored := a.Stored(m); err != nil || stored != nil || got != want {
 			t.Fatalf("%q at scale %d: got %d, %v, %v; want %d", m.Spell(want), m.Definition.GetScale(), got, err, stored, want)
 		}

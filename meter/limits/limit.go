@@ -25,7 +25,7 @@ func Parse(meter, text string) (l Limit, err error) {
 	case i < 0:
 		return l, fmt.Errorf("limit %.60q has no period; add /day, /month or /total", text)
 	}
-	if l.Amount, err = ParseLimit("limit", strings.TrimSpace(text[:i])); err != nil {
+	if l.Amount, err = ParseAmount("limit", strings.TrimSpace(text[:i])); err != nil {
 		return l, err
 	}
 	l.Quota.Limit = l.number

@@ -95,7 +95,7 @@ func (m Meter) InUnit(stored uint64) string {
 	return m.decimal(stored) + " " + cmp.Or(m.Definition.GetUnit(), m.Name)
 }
 
-// Spell returns the text that ParseLimit and Stored read as a stored integer, such as 3.6s.
+// Spell returns the text that ParseAmount and Stored read as a stored integer, such as 3.6s.
 func (m Meter) Spell(stored uint64) string {
 	if m.Definition.GetScale() == 0 {
 		return strconv.FormatUint(stored, 10)

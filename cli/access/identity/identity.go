@@ -497,8 +497,10 @@ func linkOf(env *cmdenv.Env, p *cretov1.Link) (linkView, error) {
 	}
 	for _, b := range l.Budgets {
 		limit := fmt.Sprintf("%d %s", b.Limit, b.Meter)
-		if env.Settings.Output == "table" && env.Currency(b.Meter) != "" {
-			limit = env.Quantity(b.Meter, b.Limit)
+		if env.Settings.Output == "table" && env.HasUnit(b.Meter) {
+			if limit = env.Quantity(b.Meter, b.Limit); env.Currency(b.Meter) == "" {
+				limit += " of " + b.Meter
+			}
 		}
 		v.Budgets = append(v.Budgets, limit+" per "+windowName(b.Window))
 	}
