@@ -133,6 +133,36 @@ var Breaks = []Break{
 	typeScript(amountTypes, "gatewaySettings(client).reserve(amount): can now be string"),
 	typeScript(amountTypes, "gatewaySettings(client).reserveBudget().settle(actual): can now be number"),
 	typeScript(amountTypes, "gatewaySettings(client).reserveBudget(amount): can now be number"),
+	typeScript(unitResults, "Client().attachSandbox().extend().usage[string]: can now be string"),
+	typeScript(unitResults, "Client().attachSandbox().info().usage[string]: can now be string"),
+	typeScript(unitResults, "Client().attachSandbox().kill().usage[string]: can now be string"),
+	typeScript(unitResults, "Client().listSandboxes().usage[string]: can now be string"),
+	typeScript(unitResults, "Client().quotas().limit: can now be string"),
+	typeScript(unitResults, "Client().quotas().remaining: can now be string"),
+	typeScript(unitResults, "Client().quotas().reserved: can now be string"),
+	typeScript(unitResults, "Client().quotas().used: can now be string"),
+	typeScript(unitResults, "Client().reserve().amount: can now be string"),
+	typeScript(unitResults, "Client().sandbox().extend().usage[string]: can now be string"),
+	typeScript(unitResults, "Client().sandbox().info().usage[string]: can now be string"),
+	typeScript(unitResults, "Client().sandbox().kill().usage[string]: can now be string"),
+	typeScript(unitResults, "Client().usage().total: can now be string"),
+	typeScript(unitResults, "Client.quotas().unit: new required property"),
+	typeScript(amountTypes, "Client.record(amounts)[string]: can now be string"),
+	typeScript(amountTypes, "Client.record(options).cost: can now be number"),
+	typeScript(amountTypes, "Client.reserve().settle(actual): can now be string"),
+	typeScript(amountTypes, "Client.reserve(amount): can now be string"),
+	typeScript(amountTypes, "Client.reserveBudget().settle(actual): can now be number"),
+	typeScript(amountTypes, "Client.reserveBudget(amount): can now be number"),
+	typeScript(unitResults, "Client.usage().unit: new required property"),
+	typeScript(unitResults, "Quota.unit: new required property"),
+	typeScript(unitResults, "QuotaExceededError().limit: can now be string"),
+	typeScript(unitResults, "QuotaExceededError().remaining: can now be string"),
+	typeScript(unitResults, "QuotaExceededError().requested: can now be string"),
+	typeScript(unitResults, "UsageRow.total: can now be string"),
+	typeScript(unitResults, "ToolApprovals(client).quotas().unit: new required property"),
+	typeScript(unitResults, "ToolApprovals(client).usage().unit: new required property"),
+	typeScript(unitResults, "gatewaySettings(client).quotas().unit: new required property"),
+	typeScript(unitResults, "gatewaySettings(client).usage().unit: new required property"),
 	{
 		Changelog: "`creto run` does not start Copilot CLI without a model.",
 		Test:      "TestReleasedScripts",
@@ -259,6 +289,7 @@ const (
 	twoReadings = "A value with two readings is an error"
 	onceGone    = "`once` and Go's `Request.Once` are gone"
 	amountTypes = "Money can also be a float or a number"
+	unitResults = "Python and TypeScript return a scaled meter's amounts in its unit"
 	applyStrict = "`creto apply --strict` is gone"
 	amountUnits = "An amount or limit of a meter with a scale needs its unit"
 	undecidable = "`policy replay` with undecidable calls"

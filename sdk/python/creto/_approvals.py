@@ -20,8 +20,9 @@ from ._operations import Operations, _idempotent
 from ._responses import JSON
 from ._steps import resolve
 from ._transport import Steps
+from ._unit import Unit
 from ._values import Money, Quantity
-from ._writer import Grant, Unit
+from ._writer import Grant
 from .approval import Approval, Comment
 
 _log = logging.getLogger("creto")
@@ -391,7 +392,8 @@ class Approvals(Operations):
         units = []
         for meter, _ in approval._reserve:
             currency = values.meter_currency(meter)
-            units.append(Unit(meter, currency) if currency else (yield from self._unit(meter)))
+            unit = Unit(meter, currency) if currency else (yield from self._nodes.unit(meter))
+            units.append(unit)
         if approval.outcome != "allowed":
             claimed = yield from self._claim(approval, origin, call_token)
             execution = self._execution(approval, claimed, units)
@@ -458,10 +460,8 @@ class Approvals(Operations):
             raise
         return execution
 
-    def _hold(self, grant: Grant) -> Hold[int] | Hold[Decimal]:
-        if grant.unit.currency:
-            return Hold(self._writer, grant, values.from_units(grant.units))
-        return Hold(self._writer, grant, grant.units)
+    def _hold(self, grant: Grant) -> Hold[int | Decimal]:
+        return Hold(self._writer, grant, grant.unit.amount(grant.units))
 
     def cancel_approval(self, approval: Approval | int | str) -> Steps[None]:
         """End a request that is pending, or approved and not claimed. It is safe to repeat.

@@ -29,6 +29,10 @@ _REFUSALS: dict[str, tuple[type[errors.ApprovalError], str]] = {
     "failed": (errors.AlreadyClaimedError, "was already used by a call that failed"),
     "unknown": (errors.AlreadyClaimedError, "was already used by a call with an unknown result"),
 }
+_AFTER_SUCCESS = "the action has run, so use a new idempotency key only for another action"
+_AFTER_DOUBT = (
+    "check whether the action took effect, and if it did not, request it with a new idempotency key"
+)
 
 
 def refusal(approval: Approval) -> errors.ApprovalError:
@@ -50,6 +54,8 @@ def approval_error(
     name = f"approval request {approval.id}" if approval.id else "the request"
     error = error_type(f"{name} for {approval.operation} {text}")
     error.approval, error.kind = approval, kind or approval.outcome
+    if error_type is errors.AlreadyClaimedError:
+        error.hint = _AFTER_SUCCESS if approval.outcome == "executed" else _AFTER_DOUBT
     return error
 
 

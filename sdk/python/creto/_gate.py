@@ -127,10 +127,11 @@ async def connect_async(client: AnyClient) -> AsyncIterator[tuple[httpx.AsyncCli
 
 def not_run(error: errors.CretoError) -> str:
     """Return the tool result that tells a model about a refusal."""
+    # The hint about a new key is for the programmer: a model must not repeat the call.
     if already_ran(error):
-        return f"This call already ran, but its result is no longer available: {error}"
+        return f"This call already ran, but its result is no longer available: {error.args[0]}"
     if isinstance(error, errors.AlreadyClaimedError):
-        return f"This call was not run again: {error}"
+        return f"This call was not run again: {error.args[0]}"
     return f"This call was not run: {error}"
 
 

@@ -12,7 +12,7 @@ from .errors import ConflictError, CretoError
 _log = logging.getLogger("creto")
 
 
-class Hold[Amount: (int, Decimal)]:
+class Hold[Amount: int | Decimal]:
     def __init__(self, writer: TokenWriter | KeyWriter, grant: Grant, amount: Amount) -> None:
         self._writer, self.grant = writer, grant
         self.amount: Amount = amount

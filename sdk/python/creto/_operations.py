@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 import urllib.parse
 import uuid
 from collections.abc import Iterator, Mapping, Sequence
@@ -16,13 +15,13 @@ from ._config import READ_TOKEN_PREFIX, Config
 from ._hold import Hold
 from ._responses import JSON, state
 from ._transport import Nodes, Steps
+from ._unit import Unit
 from ._values import Money, Quantity
-from ._writer import Grant, KeyWriter, TokenWriter, Unit
-from .errors import ConflictError, CretoError, DeniedError, InvalidRequestError, NotFoundError
+from ._writer import Grant, KeyWriter, TokenWriter
+from .errors import ConflictError, CretoError, DeniedError, InvalidRequestError
 from .models import Budget, Cost, CostGroup, Quota, Recorded, UsageRow
 
 _MAX_TTL = 86400
-_UNIT_SECONDS = 60  # for which a meter's scale is used without another request
 _FAR_FUTURE = 2**62  # nanoseconds; a usage query must have an end
 
 
@@ -87,7 +86,6 @@ class Operations:
         self._scope_token = ""  # the token for which the account and the link were looked up
         self._tenant = f"/v1/tenants/{config.tenant}"
         self._account, self._link = config.account, config.link
-        self._units: dict[str, tuple[float, Unit]] = {}
         self._writer = (
             KeyWriter(config, nodes, config.key) if config.key else TokenWriter(config, nodes)
         )
@@ -132,21 +130,9 @@ class Operations:
         for meter, n in given.items():
             unit = Unit(values.meter_name(meter))
             if n != 0 or not isinstance(n, int):  # 0 is the same at every scale
-                unit = yield from self._unit(meter)
+                unit = yield from self._nodes.unit(meter)
             amounts[meter] = unit.parse(n)
         return amounts
-
-    def _unit(self, meter: str) -> Steps[Unit]:
-        until, unit = self._units.get(values.meter_name(meter), (0, Unit(meter)))
-        if time.monotonic() < until:
-            return unit
-        try:
-            found = (yield from self._nodes.call("GET", f"{self._tenant}/meters/{meter}"))["meter"]
-            unit = Unit(meter, scale=found["scale"], symbol=found["unit"])
-        except NotFoundError:  # a meter needs no definition
-            unit = Unit(meter)
-        self._units[meter] = time.monotonic() + _UNIT_SECONDS, unit
-        return unit
 
     def record_response(
         self, response: Any, *, provider: str, idempotency_key: str | None = None
@@ -177,7 +163,7 @@ class Operations:
         customer: str | None = None,
         idempotency_key: str | None = None,
         resume: bool = False,
-    ) -> Steps[Hold[int]]:
+    ) -> Steps[Hold[int | Decimal]]:
         """Reserve all of `amount` for `ttl` seconds, or raise LimitExceededError.
 
         A repeated `idempotency_key` raises ConflictError, because its work may have run. With
@@ -186,10 +172,10 @@ class Operations:
         """
         self._check_can_write()
         with _idempotent(idempotency_key):
-            unit = yield from self._unit(meter)
+            unit = yield from self._nodes.unit(meter)
         units = unit.parse(amount)
         grant = yield from self._reserve(unit, units, ttl, customer, idempotency_key, resume)
-        return Hold(self._writer, grant, units)
+        return Hold(self._writer, grant, unit.amount(units))
 
     def reserve_budget(
         self,
@@ -268,17 +254,20 @@ class Operations:
         quotas = []
         for counter in answer["counters"]:
             link = values.format_json_id(counter["link_id"])
+            unit = yield from self._nodes.unit(counter["meter"])
+            used = sum(int(counter[part]) for part in ("charged", "excess", "over", "earlier"))
             quota = Quota(
                 level="delegation" if link else "account",
                 level_id=link or values.format_json_id(counter["account"]),
                 meter=counter["meter"],
                 period=counter["period"],
                 mode=counter["mode"],
-                limit=int(counter["limit"]),
-                used=sum(int(counter[part]) for part in ("charged", "excess", "over", "earlier")),
-                reserved=int(counter["open"]),
-                remaining=int(counter["remaining"]),
+                limit=unit.amount(int(counter["limit"])),
+                used=unit.amount(used),
+                reserved=unit.amount(int(counter["open"])),
+                remaining=unit.amount(int(counter["remaining"])),
                 resets_at=values.optional_time(counter["resets_at_ns"]),
+                unit=unit.label(),
             )
             quotas.append(quota)
         return quotas
@@ -330,16 +319,21 @@ class Operations:
             "group_by": values.group_names(group_by),
         }
         answer = yield from self._nodes.call("GET", f"{self._tenant}/usage", params=params)
+        units = {}
+        for name in {row["meter"] for row in answer["rows"]}:
+            known = name or meter
+            units[name] = (yield from self._nodes.unit(known)) if known else Unit("")
         return [
             UsageRow(
                 meter=row["meter"],
-                total=int(row["sum"]),
+                total=units[row["meter"]].amount(int(row["sum"])),
                 count=int(row["count"]),
                 start=values.from_ns(row["from_time_ns"]) if start or window else None,
                 end=values.from_ns(row["to_time_ns"]) if end or window else None,
                 account=values.format_json_id(row["account"]),
                 agent=values.format_json_id(row["agent"]),
                 link_id=values.format_json_id(row["link_id"]),
+                unit=units[row["meter"]].label(),
             )
             for row in answer["rows"]
         ]

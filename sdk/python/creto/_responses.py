@@ -11,10 +11,12 @@ from creto_verify import cbor
 from creto_verify.errors import DecodeError
 
 from . import errors
+from ._unit import Unit
 from ._values import format_id, from_units, meter_currency, optional_time
 
 JSON = dict[str, Any]
 
+_AMOUNTS = ("limit", "remaining", "requested")
 _PERIODS = {1: "hour", 2: "day", 3: "week", 4: "month", 5: "total", 6: "{}h", 7: "{}d"}
 _BY_STATUS: dict[int, type[errors.CretoError]] = {
     400: errors.InvalidRequestError,
@@ -133,29 +135,36 @@ def _limit_hint(error: errors.LimitExceededError, hint: str) -> str:
 
 
 def _limit_error(refusal: Mapping[str, Any]) -> errors.LimitExceededError:
-    level_id = refusal["link_id"] or refusal["account"]
     currency = refusal["currency"]
-    limit, remaining, requested = (
-        Decimal(refusal[name]) if currency else int(refusal[name])
-        for name in ("limit", "remaining", "requested")
-    )
-    resets_at = optional_time(refusal["resets_at_ns"])
-    spec = "f" if currency else "d"
-    message = (
-        f"{'delegation' if refusal['link_id'] else 'account'} {level_id} has {remaining:{spec}} of "
-        f"{limit:{spec}} {currency or refusal['meter']} left in period {refusal['period']}; "
-        f"requested {requested:{spec}}"
-    )
-    if resets_at:
-        message += f"; resets at {resets_at:%Y-%m-%d %H:%M:%S} UTC"
-    error: errors.LimitExceededError
-    if currency:
-        error = errors.BudgetExceededError(f"budget exceeded: {message}")
-        error.currency = currency
-    else:
-        error = errors.QuotaExceededError(f"quota exceeded: {message}")
+    error = errors.BudgetExceededError() if currency else errors.QuotaExceededError()
     error.kind, error.meter, error.period = "quota_exhausted", refusal["meter"], refusal["period"]
-    error.level, error.level_id = "delegation" if refusal["link_id"] else "account", level_id
-    error.resets_at = resets_at
-    vars(error).update(limit=limit, remaining=remaining, requested=requested)
+    error.level = "delegation" if refusal["link_id"] else "account"
+    error.level_id = refusal["link_id"] or refusal["account"]
+    error.resets_at = optional_time(refusal["resets_at_ns"])
+    for name in _AMOUNTS:
+        setattr(error, name, Decimal(refusal[name]) if currency else int(refusal[name]))
+    if isinstance(error, errors.BudgetExceededError):
+        error.currency = currency
+    _describe(error, currency or error.meter)
     return error
+
+
+def convert_refusal(error: errors.QuotaExceededError, unit: Unit) -> None:
+    """Replace the stored integers of a refusal with amounts in its meter's unit."""
+    error.unit = unit.label()
+    if unit.scale:
+        for name in _AMOUNTS:
+            setattr(error, name, unit.amount(getattr(error, name)))
+        _describe(error, f"{error.unit} of {error.meter}")
+
+
+def _describe(error: errors.LimitExceededError, unit: str) -> None:
+    noun = "budget" if isinstance(error, errors.BudgetExceededError) else "quota"
+    limit, remaining, requested = (f"{Decimal(getattr(error, name)):f}" for name in _AMOUNTS)
+    message = (
+        f"{noun} exceeded: {error.level} {error.level_id} has {remaining} of {limit} {unit} left "
+        f"in period {error.period}; requested {requested}"
+    )
+    if error.resets_at:
+        message += f"; resets at {error.resets_at:%Y-%m-%d %H:%M:%S} UTC"
+    error.args = (message,)

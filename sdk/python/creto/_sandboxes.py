@@ -6,6 +6,7 @@ import base64
 import logging
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
+from decimal import Decimal
 from typing import Literal
 
 from . import _values as values
@@ -16,6 +17,7 @@ from ._files import Files
 from ._operations import Operations, _idempotent
 from ._responses import JSON
 from ._transport import Nodes, Steps
+from ._unit import Unit
 from .models import CodeExecution, CodeResult, CommandResult, ProcessInfo, SandboxInfo
 
 _log = logging.getLogger("creto")
@@ -326,7 +328,12 @@ def _info(answer: JSON) -> SandboxInfo:
         isolation=sandbox["isolation"],
         warm=session["warm"],
         expires_at=values.optional_time(session["expires_ns"]),
-        usage={quantity["meter"]: int(quantity["n"]) for quantity in sandbox["usage"]},
+        usage={used["meter"]: _amount(used["meter"], int(used["n"])) for used in sandbox["usage"]},
         denials=int(session["denials"]),
         receipt_index=int(session["receipt_index"]),
     )
+
+
+def _amount(meter: str, n: int) -> int | Decimal:
+    """A node measures memory in thousandths, and the other meters as their names say."""
+    return Unit(meter, scale=3).amount(n) if meter == "memory_gib_seconds" else n

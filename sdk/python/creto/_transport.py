@@ -18,14 +18,23 @@ import httpx
 
 from ._config import Config
 from ._credentials import Credentials, exchange_error
-from ._responses import JSON, problem_error, state
+from ._responses import JSON, convert_refusal, problem_error, state
 from ._steps import EXTERNAL, Reply
 from ._steps import Steps as Steps
-from .errors import AuthenticationError, ConfigurationError, CretoError, UnavailableError
+from ._unit import Unit
+from ._values import meter_name
+from .errors import (
+    AuthenticationError,
+    ConfigurationError,
+    CretoError,
+    NotFoundError,
+    QuotaExceededError,
+    UnavailableError,
+)
 
 _FIRST_BACKOFF, _MAX_BACKOFF = 0.05, 2.0
 _NEXT_NODE = (408, 500, 502, 503, 504)
-RESENT = "creto.resent"  # marks an answer if an earlier attempt may have taken effect
+_UNIT_SECONDS = 60  # for which a meter's scale is used without another request
 _UNKNOWN_ROUTE = "see /v1/openapi.json"  # the hint of that error
 # Seconds to wait for a sandbox's node to reconnect, or for the ledger to declare it lost.
 _SANDBOX_NODE_WAIT = 180
@@ -89,6 +98,7 @@ class Nodes:
     def __init__(self, config: Config) -> None:
         self._config = config
         self._current = 0
+        self._units: dict[str, tuple[float, Unit]] = {}
         self.credentials = Credentials(config, self._post_form)
 
     def call(
@@ -98,6 +108,7 @@ class Nodes:
         *,
         params: JSON | None = None,
         body: JSON | None = None,
+        headers: dict[str, str] | None = None,
         wait: float = 0,
     ) -> Steps[JSON]:
         """Send the same bytes until a node answers or the timeout ends. Writes are idempotent.
@@ -107,7 +118,14 @@ class Nodes:
         content = None if body is None else json.dumps(body).encode()
 
         def send(token: str) -> Steps[JSON]:
-            return self._send(method, path, params, content, token, self._config.timeout, wait)
+            limit = self._config.timeout
+            try:
+                return (
+                    yield from self._send(method, path, params, content, token, limit, wait, headers)
+                )
+            except QuotaExceededError as error:
+                yield from self.convert_amounts(error)
+                raise
 
         token = yield from self.credentials.get()
         try:
@@ -117,6 +135,29 @@ class Nodes:
             if fresh == token:
                 raise
         return (yield from send(fresh))
+
+    def unit(self, meter: str) -> Steps[Unit]:
+        """Return the unit and scale of a meter."""
+        until, unit = self._units.get(meter_name(meter), (0, Unit(meter)))
+        if time.monotonic() < until:
+            return unit
+        path = f"/v1/tenants/{self._config.tenant}/meters/{meter}"
+        try:
+            found = (yield from self.call("GET", path))["meter"]
+            unit = Unit(meter, scale=found["scale"], symbol=found["unit"])
+        except NotFoundError:  # a meter needs no definition
+            unit = Unit(meter)
+        self._units[meter] = time.monotonic() + _UNIT_SECONDS, unit
+        return unit
+
+    def convert_amounts(self, error: CretoError) -> Steps[None]:
+        """Put the amounts of a quota's refusal in its meter's unit."""
+        if not isinstance(error, QuotaExceededError):
+            return
+        try:
+            convert_refusal(error, (yield from self.unit(error.meter)))
+        except CretoError:  # the refusal matters more
+            error.args = (f"{error.args[0]}; these are stored integers, as the unit is unknown",)
 
     def _post_form(self, form: dict[str, str], timeout: float) -> Steps[JSON]:
         path = f"/oauth/tenants/{self._config.tenant}/token"
@@ -132,11 +173,13 @@ class Nodes:
         secret: str,
         limit: float,
         wait: float = 0,
+        more_headers: dict[str, str] | None = None,
         oauth: bool = False,
     ) -> Steps[JSON]:
         """`secret` is the bearer token, or with `oauth` the JWT in the form. Errors omit it."""
         config = self._config
         headers = {"Authorization": f"Bearer {secret}", "Content-Type": "application/json"}
+        headers |= more_headers or {}
         detail, error_of = "detail", problem_error
         if oauth:
             headers = {"Content-Type": "application/x-www-form-urlencoded"}
@@ -189,7 +232,7 @@ class Nodes:
                         raise error_of(status, answer)
                     if not any(state(result) == "stale" for result in answer.get("results", [])):
                         self._current = node
-                        return {**answer, RESENT: True} if attempts else answer
+                        return answer
                     failures[url] = "the event was not recorded (stale)"
             else:
                 failures[url] = f"{type(reply).__name__}: {reply}".replace(secret, "[token]")

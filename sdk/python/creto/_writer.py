@@ -8,54 +8,25 @@ import uuid
 from collections.abc import Callable
 from dataclasses import dataclass
 from datetime import datetime
-from decimal import Decimal
 
 from creto_verify import records
 
 from . import _signing as signing
 from ._config import Config
 from ._responses import JSON, detail, result_error, state
-from ._transport import RESENT, Nodes, Steps
-from ._values import from_ns, from_units, id_bytes, quantity, to_units
+from ._transport import Nodes, Steps
+from ._unit import Unit
+from ._values import from_ns, id_bytes
 from .errors import (
     AuthenticationError,
     ConfigurationError,
     CretoError,
     DeniedError,
-    InvalidRequestError,
     NotFoundError,
 )
 
 _RESERVE_AGAIN = "reserve again with the same idempotency key, and settle that reservation"
 _TRUST_SECONDS = 1  # for which dimensions count as declared without another request
-
-
-@dataclass(frozen=True)
-class Unit:
-    """What an amount counts: billionths of a currency, or 10^-scale of a meter's unit."""
-
-    meter: str
-    currency: str = ""
-    scale: int = 0
-    symbol: str = ""
-
-    def parse(self, amount: object) -> int:
-        name = f"the amount of {self.meter}"
-        if self.currency:
-            return to_units(amount)
-        if not self.scale:
-            return quantity(name, amount)
-        if isinstance(amount, int) and quantity(name, amount):
-            stored = Decimal(f"{amount}e-{self.scale}")
-            raise InvalidRequestError(
-                f"{name} has two readings, because the meter stores fractions; "
-                f'write "{amount} {self.symbol}" or "{stored:f} {self.symbol}"'
-            )
-        number = amount.removesuffix(self.symbol) if isinstance(amount, str) else amount
-        return to_units(number, self.scale, name)
-
-    def format(self, units: int) -> str:
-        return f"{from_units(units):f}" if self.currency else str(units)
 
 
 @dataclass(frozen=True)
@@ -94,12 +65,13 @@ class TokenWriter:
             **({"currency": unit.currency} if unit.currency else {"meter": unit.meter}),
             **({"account": f"customer:{customer}"} if customer else self._account),
         }
-        answer = yield from self._nodes.call("POST", f"{self._tenant}/reservations", body=body)
+        # With this ID, a node reports a duplicate only if another call made the reservation.
+        headers = {"Creto-Execution-Id": uuid.uuid4().hex}
+        path = f"{self._tenant}/reservations"
+        answer = yield from self._nodes.call("POST", path, body=body, headers=headers)
         expires_at = from_ns(answer["expires_at_ns"])
         lease, granted_at = int(answer["reservation_id"]), int(answer.get("granted_at_ns", 0))
-        own_retry = RESENT in answer and answer["state"] == "open"
-        repeated = answer["duplicate"] and not own_retry
-        return Grant(lease, unit, units, expires_at, repeated, granted_at)
+        return Grant(lease, unit, units, expires_at, answer["duplicate"], granted_at)
 
     def settle(self, grant: Grant, units: int) -> Steps[None]:
         path = f"{self._tenant}/reservations/{grant.lease}/settle"
@@ -215,6 +187,7 @@ class KeyWriter:
             )
             result = first or result
         if error := result_error(result):
+            yield from self._nodes.convert_amounts(error)
             raise error
         return result
 

@@ -37,7 +37,7 @@ def _blocking[**P, T](
     return functools.wraps(operation)(method)
 
 
-def _blocking_reserve[Amount: (int, Decimal), **P](
+def _blocking_reserve[Amount: int | Decimal, **P](
     operation: Callable[Concatenate[Approvals, P], Steps[Hold[Amount]]],
 ) -> Callable[Concatenate[Client, P], Reservation[Amount]]:
     def method(self: Client, /, *args: P.args, **kwargs: P.kwargs) -> Reservation[Amount]:
@@ -74,7 +74,7 @@ def _awaitable[**P, T](
     return functools.wraps(operation)(method)
 
 
-def _awaitable_reserve[Amount: (int, Decimal), **P](
+def _awaitable_reserve[Amount: int | Decimal, **P](
     operation: Callable[Concatenate[Approvals, P], Steps[Hold[Amount]]],
 ) -> Callable[Concatenate[AsyncClient, P], Coroutine[Any, Any, AsyncReservation[Amount]]]:
     async def method(

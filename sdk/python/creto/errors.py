@@ -52,11 +52,9 @@ class LimitExceededError(CretoError):
 
 
 class QuotaExceededError(LimitExceededError):
-    """A quota has too little left. Amounts are in the meter's units."""
+    """A quota has too little left. Amounts are in `unit`, as Decimals if the meter has a scale."""
 
-    limit: int
-    remaining: int
-    requested: int
+    unit: str = ""
 
 
 class BudgetExceededError(LimitExceededError):

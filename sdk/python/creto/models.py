@@ -31,11 +31,13 @@ class Quota:
     meter: str
     period: str
     mode: str
-    limit: int
-    used: int
-    reserved: int
-    remaining: int
+    limit: int | Decimal
+    used: int | Decimal
+    reserved: int | Decimal
+    remaining: int | Decimal
     resets_at: datetime | None
+    unit: str = ""
+    """What the amounts count. They are Decimals if the meter has a scale."""
 
 
 @dataclass(frozen=True)
@@ -59,13 +61,15 @@ class UsageRow:
     """The usage of one meter. An ID is empty unless the query groups by it."""
 
     meter: str
-    total: int
+    total: int | Decimal
     count: int
     start: datetime | None
     end: datetime | None
     account: str
     agent: str
     link_id: str
+    unit: str = ""
+    """What `total` counts. It is a Decimal if the meter has a scale."""
 
 
 @dataclass(frozen=True)
@@ -111,8 +115,8 @@ class SandboxInfo:
     warm: bool
     """True if the sandbox was taken from the warm pool."""
     expires_at: datetime | None
-    usage: dict[str, int]
-    """The usage recorded so far, by meter."""
+    usage: dict[str, int | Decimal]
+    """The usage recorded so far, in the unit that each meter's name has."""
     denials: int
     """The number of egress denials recorded so far."""
     receipt_index: int

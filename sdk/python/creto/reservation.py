@@ -11,7 +11,7 @@ from ._hold import Hold
 from ._transport import run, run_async
 
 
-class _Base[HTTP: (httpx.Client, httpx.AsyncClient), Amount: (int, Decimal)]:
+class _Base[HTTP: (httpx.Client, httpx.AsyncClient), Amount: int | Decimal]:
     def __init__(self, http: HTTP, hold: Hold[Amount]) -> None:
         self._http: HTTP = http
         self._hold: Hold[Amount] = hold
@@ -25,7 +25,7 @@ class _Base[HTTP: (httpx.Client, httpx.AsyncClient), Amount: (int, Decimal)]:
         return f"{type(self).__name__}(id={self.id}, meter={self.meter!r}, amount={self.amount!r})"
 
 
-class Reservation[Amount: (int, Decimal)](_Base[httpx.Client, Amount]):
+class Reservation[Amount: int | Decimal](_Base[httpx.Client, Amount]):
     """A reserved amount. Leaving its `with` block without `settle` keeps it held."""
 
     def settle(self, spent: Decimal | float | str) -> None:
@@ -40,7 +40,7 @@ class Reservation[Amount: (int, Decimal)](_Base[httpx.Client, Amount]):
         run(self._http, self._hold.exit(error))
 
 
-class AsyncReservation[Amount: (int, Decimal)](_Base[httpx.AsyncClient, Amount]):
+class AsyncReservation[Amount: int | Decimal](_Base[httpx.AsyncClient, Amount]):
     """A reserved amount. Leaving its `async with` block without `settle` keeps it held."""
 
     async def settle(self, spent: Decimal | float | str) -> None:

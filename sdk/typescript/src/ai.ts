@@ -247,8 +247,11 @@ function ignoreRefusal(error: unknown): undefined {
 /** Returns the error that the framework shows to the model. */
 function notRun(error: Error): Error {
   let text = "This call was not run";
+  let { message } = error;
   if (error instanceof AlreadyClaimedError) {
+    // The hint about a new key is for the programmer: a model must not repeat the call.
+    message = message.replace(`; ${error.hint}`, "");
     text = error.approval.outcome === "executed" ? "This call already ran, but its result is no longer available" : `${text} again`;
   }
-  return new Error(`${text}: ${error.message}`, { cause: error });
+  return new Error(`${text}: ${message}`, { cause: error });
 }

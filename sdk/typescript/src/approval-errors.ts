@@ -3,8 +3,8 @@ import { CretoError } from "./errors.js";
 
 /** A request does not allow its action to run. */
 export class ApprovalError extends CretoError {
-  constructor(readonly approval: Approval, problem: string, kind: string = approval.outcome) {
-    super(`approval request ${approval.id} for ${approval.operation} ${problem}`, { kind });
+  constructor(readonly approval: Approval, problem: string, kind: string = approval.outcome, hint?: string) {
+    super(`approval request ${approval.id} for ${approval.operation} ${problem}`, { kind, hint });
   }
 }
 
@@ -18,7 +18,13 @@ export class ApprovalCancelledError extends ApprovalError {}
 /** The wait ended. The same idempotency key resumes the request. */
 export class ApprovalPendingError extends ApprovalError {}
 /** An earlier call used the approval or the key, so the action may have run. */
-export class AlreadyClaimedError extends ApprovalError {}
+export class AlreadyClaimedError extends ApprovalError {
+  constructor(approval: Approval, problem: string, kind?: string) {
+    super(approval, problem, kind, approval.outcome === "executed"
+      ? "the action has run, so use a new idempotency key only for another action"
+      : "check whether the action took effect, and if it did not, request it with a new idempotency key");
+  }
+}
 /** The actual parameters are not the approved ones. */
 export class ActionMismatchError extends ApprovalError {}
 

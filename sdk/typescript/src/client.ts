@@ -6,7 +6,9 @@ import type {
 } from "./approval-types.js";
 import { Approvals } from "./approvals.js";
 import { type Config, READ_TOKEN_PREFIX, resolveConfig, type Scope } from "./config.js";
-import { ConfigurationError, ConflictError, CretoError, DeniedError, InvalidRequestError, NotFoundError } from "./errors.js";
+import {
+  ConfigurationError, ConflictError, CretoError, DeniedError, InvalidRequestError, NotFoundError, QuotaExceededError,
+} from "./errors.js";
 import type { Fields } from "./fields.js";
 import { AWAIT_OPTIONS, CALL_OPTIONS, checkOptions, RANGE_OPTIONS, RESERVE_OPTIONS, WRITE_OPTIONS } from "./options.js";
 import { readBudgets, readCost, readQuotas, readUsage, timeRange, usageParameters } from "./queries.js";
@@ -18,11 +20,12 @@ import { SigningWriter } from "./signing-writer.js";
 import { TokenWriter } from "./token-writer.js";
 import { type Call, Transport } from "./transport.js";
 import type {
-  Budget, CallOptions, ClientOptions, Cost, CostQuery, CustomerOptions, LimitQuery, ModelResponse, Money, Quantity, Quota, QuotaQuery,
+  Amount, Budget, CallOptions, ClientOptions, Cost, CostQuery, CustomerOptions, LimitQuery, ModelResponse, Money, Quantity, Quota, QuotaQuery,
   Recorded, RecordOptions, ReserveBudgetOptions, ReserveOptions, SubAgentOptions, UsageQuery, UsageRow, WriteOptions,
 } from "./types.js";
 import {
-  currencyOf, formatMoney, moneyMeter, parseAmount, parseMoney, type Scale, toCurrency, toEntries, toMeter, toQuantity, toText,
+  currencyOf, formatMoney, moneyMeter, parseAmount, parseMoney, type Scale, toAmount, toCurrency, toEntries, toMeter, toQuantity, toText,
+  unitOf,
 } from "./values.js";
 import type { Unit, Writer } from "./writer.js";
 
@@ -136,12 +139,12 @@ export class Client {
   }
 
   /** Reserves the whole amount of a meter, or throws a LimitExceededError. */
-  async reserve(meter: string, amount: Quantity, options: ReserveOptions = {}): Promise<Reservation<bigint, Quantity>> {
+  async reserve(meter: string, amount: Quantity, options: ReserveOptions = {}): Promise<Reservation<Amount, Quantity>> {
     checkOptions(options, RESERVE_OPTIONS);
     const unit = { meter: toQuantityMeter(meter, "call reserveBudget instead"), currency: undefined };
     const scale = await this.#write(options, (call) => this.#scale(call, meter));
     const parse = (value: unknown): bigint => parseAmount(value, meter, scale);
-    return this.#reserve(unit, parse(amount), parse(amount), parse, options);
+    return this.#reserve(unit, parse(amount), toAmount(parse(amount), meter, scale), parse, options);
   }
 
   /** Reserves the whole amount of money, or throws a BudgetExceededError. */
@@ -161,7 +164,7 @@ export class Client {
     const { account, linkId } = await this.#findScope(call);
     if (linkId) parameters.set("link_id", linkId);
     const path = this.#api.path(`/accounts/${this.#customerPath(query, query.orDefault) ?? account}/quotas?${parameters.toString()}`);
-    const quotas = readQuotas(await this.#api.request(call, path));
+    const quotas = await readQuotas(await this.#api.request(call, path), (meter) => this.#scale(call, meter));
     return quotas.filter(({ meter }) => meter === query.meter || currencyOf(meter) === undefined);
   }
 
@@ -175,7 +178,8 @@ export class Client {
   async usage(query: UsageQuery = {}): Promise<UsageRow[]> {
     checkOptions(query, { meter: "string", window: "string", groupBy: "strings", ...RANGE_OPTIONS });
     const path = this.#api.path(`/usage?${usageParameters(query, this.#account)}`);
-    return readUsage(await this.#api.request(this.#api.begin(query), path));
+    const call = this.#api.begin(query);
+    return readUsage(await this.#api.request(call, path), (meter) => this.#scale(call, meter));
   }
 
   /** Prices usage with the stored price book. An agent sees only its own cost. */
@@ -342,9 +346,9 @@ export class Client {
     return customer === undefined ? undefined : `${prefix}:${encodeURIComponent(customer)}`;
   }
 
-  async #reserve<Amount, Actual>(
-    unit: Unit, units: bigint, amount: Amount, parse: (amount: unknown) => bigint, options: ReserveOptions,
-  ): Promise<Reservation<Amount, Actual>> {
+  async #reserve<Held, Actual>(
+    unit: Unit, units: bigint, amount: Held, parse: (amount: unknown) => bigint, options: ReserveOptions,
+  ): Promise<Reservation<Held, Actual>> {
     const { ttlSeconds = 600 } = options;
     if (!Number.isInteger(ttlSeconds) || ttlSeconds < 1 || ttlSeconds > MAX_TTL_SECONDS) {
       throw new InvalidRequestError(`ttlSeconds must be an integer from 1 to ${MAX_TTL_SECONDS}`);
@@ -376,10 +380,27 @@ export class Client {
     const key = toText(options.idempotencyKey ?? randomUUID(), "idempotencyKey", 1, MAX_KEY_BYTES);
     try {
       return await write(this.#api.begin(options), key);
-    } catch (error) {
+    } catch (caught) {
+      const error = caught instanceof QuotaExceededError ? await this.#inUnit(caught, options) : caught;
       if (error instanceof CretoError) error.idempotencyKey = key;
       throw error;
     }
+  }
+
+  /** Replaces the stored integers of a refusal with amounts in its meter's unit. */
+  async #inUnit(error: QuotaExceededError, options: CallOptions): Promise<QuotaExceededError> {
+    const { level, levelId, meter, period, resetsAt, hint, status } = error;
+    let scale: Scale;
+    try {
+      scale = await this.#scale(this.#api.begin(options), meter);
+    } catch { // the refusal matters more
+      return new QuotaExceededError(error, { hint, status }, `stored integers of ${meter}`);
+    }
+    if (scale.scale === 0) return error;
+    const convert = (stored: Amount): Amount => toAmount(BigInt(stored), meter, scale);
+    const amounts = { limit: convert(error.limit), remaining: convert(error.remaining), requested: convert(error.requested) };
+    const unit = `${unitOf(meter, scale)} of ${meter}`;
+    return new QuotaExceededError({ level, levelId, meter, period, resetsAt, ...amounts }, { hint, status }, unit);
   }
 }
 

@@ -107,7 +107,8 @@ export class LimitExceededError<Amount extends bigint | Money = bigint | Money> 
   }
 }
 
-export class QuotaExceededError extends LimitExceededError<bigint> {}
+/** Its amounts are in the meter's unit, as decimal strings if the meter has a scale. */
+export class QuotaExceededError extends LimitExceededError {}
 
 export class BudgetExceededError extends LimitExceededError<Money> {
   readonly currency: string;

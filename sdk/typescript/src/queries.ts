@@ -4,8 +4,8 @@ import { InvalidRequestError } from "./errors.js";
 import type { Fields } from "./fields.js";
 import { formatId } from "./ids.js";
 import { levelOf } from "./results.js";
-import type { Budget, Cost, Quota, TimeRange, UsageQuery, UsageRow } from "./types.js";
-import { formatMoney, moneyMeter, toDate, toMeter, toNanoseconds, toResetTime } from "./values.js";
+import type { Amount, Budget, Cost, Quota, TimeRange, UsageQuery, UsageRow } from "./types.js";
+import { formatMoney, moneyMeter, type Scale, toAmount, toDate, toMeter, toNanoseconds, toResetTime, unitOf } from "./values.js";
 
 /** A usage query needs an end. The margin covers a client clock that is behind the ledger's. */
 const OPEN_END_MS = 60 * 60 * 1000;
@@ -30,33 +30,50 @@ export function usageParameters(query: UsageQuery, account: string | undefined):
   return parameters.toString();
 }
 
-export function readUsage(response: Fields): UsageRow[] {
+type ScaleOf = (meter: string) => Promise<Scale>;
+
+export async function readUsage(response: Fields, scaleOf: ScaleOf): Promise<UsageRow[]> {
   const id = (bytes: Buffer): string | undefined => (bytes.length > 0 ? formatId(bytes) : undefined);
-  return response.require("read").objects("rows").map((row) => ({
-    meter: row.text("meter"),
-    total: row.integer("sum"),
-    count: row.integer("count"),
-    start: toDate(row.integer("from_time_ns")),
-    end: toDate(row.integer("to_time_ns")),
-    exact: response.flag("exact"),
-    account: id(row.bytes("account")),
-    agent: id(row.bytes("agent")),
-    linkId: row.bytes("link_id").toString("hex") || undefined,
-  }));
+  const rows: UsageRow[] = [];
+  for (const row of response.require("read").objects("rows")) {
+    const meter = row.text("meter");
+    const scale = await scaleOf(meter);
+    rows.push({
+      meter,
+      total: toAmount(row.integer("sum"), meter, scale),
+      unit: unitOf(meter, scale),
+      count: row.integer("count"),
+      start: toDate(row.integer("from_time_ns")),
+      end: toDate(row.integer("to_time_ns")),
+      exact: response.flag("exact"),
+      account: id(row.bytes("account")),
+      agent: id(row.bytes("agent")),
+      linkId: row.bytes("link_id").toString("hex") || undefined,
+    });
+  }
+  return rows;
 }
 
-export function readQuotas(response: Fields): Quota[] {
-  return response.require("read").objects("counters").map((counter) => ({
-    ...levelOf(formatId(counter.bytes("account")), counter.bytes("link_id").toString("hex")),
-    meter: counter.text("meter"),
-    period: counter.text("period"),
-    mode: counter.text("mode"),
-    limit: counter.integer("limit"),
-    used: ["charged", "excess", "over", "earlier"].reduce((sum, key) => sum + counter.integer(key), 0n),
-    reserved: counter.integer("open"),
-    remaining: counter.integer("remaining"),
-    resetsAt: toResetTime(counter.integer("resets_at_ns")),
-  }));
+export async function readQuotas(response: Fields, scaleOf: ScaleOf): Promise<Quota[]> {
+  const quotas: Quota[] = [];
+  for (const counter of response.require("read").objects("counters")) {
+    const meter = counter.text("meter");
+    const scale = await scaleOf(meter);
+    const sum = (...keys: string[]): Amount => toAmount(keys.reduce((n, key) => n + counter.integer(key), 0n), meter, scale);
+    quotas.push({
+      ...levelOf(formatId(counter.bytes("account")), counter.bytes("link_id").toString("hex")),
+      meter,
+      unit: unitOf(meter, scale),
+      period: counter.text("period"),
+      mode: counter.text("mode"),
+      limit: sum("limit"),
+      used: sum("charged", "excess", "over", "earlier"),
+      reserved: sum("open"),
+      remaining: sum("remaining"),
+      resetsAt: toResetTime(counter.integer("resets_at_ns")),
+    });
+  }
+  return quotas;
 }
 
 export function readBudgets(response: Fields): Budget[] {

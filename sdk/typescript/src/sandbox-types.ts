@@ -1,4 +1,4 @@
-import type { CallOptions, WriteOptions } from "./types.js";
+import type { Amount, CallOptions, WriteOptions } from "./types.js";
 
 export interface SandboxOptions extends WriteOptions {
   /** The sandbox ends after this long unless it is extended. Default 600, at most a day. */
@@ -35,8 +35,8 @@ export interface SandboxInfo {
   /** True if the sandbox was taken from the warm pool. */
   warm: boolean;
   expiresAt: Date | undefined;
-  /** The usage recorded so far, by meter. */
-  usage: Record<string, bigint>;
+  /** The usage recorded so far, in the unit that each meter's name has. */
+  usage: Record<string, Amount>;
   /** The number of egress denials recorded so far. */
   denials: number;
   /** The position of the sandbox's signed receipt in the log. */

@@ -14,8 +14,8 @@ import type {
 } from "./sandbox-types.js";
 import { toPath, Transfer } from "./transfer.js";
 import type { Transport } from "./transport.js";
-import type { CallOptions } from "./types.js";
-import { toBytes, toInteger, toResetTime, toText } from "./values.js";
+import type { Amount, CallOptions } from "./types.js";
+import { toAmount, toBytes, toInteger, toResetTime, toText } from "./values.js";
 
 const DAY_SECONDS = 86_400;
 /** How long a node waits for a killed sandbox's final usage. */
@@ -276,8 +276,14 @@ function readSandbox(sandbox: Fields): SandboxInfo {
     isolation: sandbox.text("isolation"),
     warm: session.flag("warm"),
     expiresAt: toResetTime(session.integer("expires_ns")),
-    usage: Object.fromEntries(sandbox.objects("usage").map((quantity) => [quantity.text("meter"), quantity.integer("n")])),
+    usage: Object.fromEntries(sandbox.objects("usage").map(readUsed)),
     denials: Number(session.integer("denials")),
     receiptIndex: session.integer("receipt_index"),
   };
+}
+
+/** A node measures memory in thousandths, and the other meters as their names say. */
+function readUsed(used: Fields): [string, Amount] {
+  const meter = used.text("meter");
+  return [meter, toAmount(used.integer("n"), meter, { scale: meter === "memory_gib_seconds" ? 3 : 0, symbol: "" })];
 }

@@ -1,3 +1,5 @@
+import { randomUUID } from "node:crypto";
+
 import { accepted, type EventResult, readResult } from "./results.js";
 import type { Call, Transport } from "./transport.js";
 import { formatMoney, toDate } from "./values.js";
@@ -20,18 +22,20 @@ export class TokenWriter implements Writer {
 
   async reserve(call: Call, request: ReserveRequest): Promise<Lease> {
     const { key, meter, currency, amount, ttlSeconds, customer } = request;
+    // With this ID, a node reports a duplicate only if another call made the reservation.
+    const headers = { "creto-execution-id": randomUUID() };
     const response = await this.api.request(call, this.api.path("/reservations"), {
       idempotency_key: key,
       account: customer === undefined ? this.account : `customer:${customer}`,
       amount: formatAmount(amount, request),
       ttl_seconds: ttlSeconds,
       ...(currency === undefined ? { meter } : { currency }),
-    });
+    }, headers);
     response.require("reservation_id", "expires_at_ns", "state");
     return {
       id: response.integer("reservation_id"),
       expiresAt: toDate(response.integer("expires_at_ns")),
-      repeated: response.flag("duplicate") && !(call.resent && response.text("state") === "open"),
+      repeated: response.flag("duplicate"),
       grantedAtNs: response.integer("granted_at_ns"),
     };
   }

@@ -27,8 +27,6 @@ export interface Call {
   signal: AbortSignal | undefined;
   /** How long a node may hold a request on purpose, as in a long poll. */
   holdMs: number;
-  /** Whether the latest request had an earlier attempt that may have taken effect. */
-  resent?: boolean;
 }
 
 interface Request {
@@ -38,6 +36,7 @@ interface Request {
   /** The bearer token, or with oauth the JWT in the form. Errors omit it. */
   secret: string;
   oauth: boolean;
+  headers?: Record<string, string>;
   /** The time limit that errors name. */
   timeoutMs: number;
 }
@@ -89,8 +88,8 @@ export class Transport {
   }
 
   /** Sends a POST if there is a body and a GET otherwise, until a node answers or time runs out. */
-  async request(call: Call, path: string, body?: object): Promise<Fields> {
-    const request = { path, body: body && JSON.stringify(body), oauth: false, timeoutMs: this.#config.timeoutMs };
+  async request(call: Call, path: string, body?: object, headers: Record<string, string> = {}): Promise<Fields> {
+    const request = { path, headers, body: body && JSON.stringify(body), oauth: false, timeoutMs: this.#config.timeoutMs };
     const token = await this.credentials.get(call.signal);
     try {
       return await this.#retry(call, { ...request, secret: token });
@@ -108,7 +107,6 @@ export class Transport {
     let node = this.#preferred;
     let status: number | undefined;
     let extraMs = 0;
-    call.resent = false;
     for (let attempt = 1; ; attempt++) {
       call.signal?.throwIfAborted();
       const url = urls[node] ?? "";
@@ -133,7 +131,6 @@ export class Transport {
       // All nodes forward to one leader, so another node does not help against a rate limit.
       const throttled = result.status === 429;
       if (!throttled) this.#preferred = node = (node + 1) % urls.length;
-      call.resent ||= !throttled;
       if (throttled || attempt % urls.length === 0) {
         const backoff = Math.min(FIRST_BACKOFF_MS * 2 ** (attempt / urls.length - 1), MAX_BACKOFF_MS);
         const delay = Math.max(backoff * (0.5 + Math.random() / 2), result.retryAfterMs ?? 0);
@@ -182,14 +179,14 @@ export class Transport {
     return stale ? { reason: "authorization changed during the request" } : body;
   }
 
-  #send(url: string, { path, body, secret, oauth }: Request, timeoutMs: number, signal?: AbortSignal): Promise<Response | Failure> {
+  #send(url: string, { path, body, secret, oauth, headers }: Request, timeoutMs: number, signal?: AbortSignal): Promise<Response | Failure> {
     const secure = url.startsWith("https:");
     const request = (secure ? https : http).request(url + path, {
       method: body === undefined ? "GET" : "POST",
       agent: secure ? this.#https : this.#http,
       headers: oauth
         ? { "content-type": "application/x-www-form-urlencoded" }
-        : { authorization: `Bearer ${secret}`, "content-type": "application/json" },
+        : { ...headers, authorization: `Bearer ${secret}`, "content-type": "application/json" },
     });
     const abort = (): void => void request.destroy(new Error("aborted"));
     const timer = setTimeout(() => request.destroy(new Error("timed out")), timeoutMs);

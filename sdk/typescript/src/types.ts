@@ -4,6 +4,9 @@
  */
 export type Quantity = number | bigint | string;
 
+/** An amount of a meter in a result. For a meter with a scale, it is a decimal string in its unit, such as "2.5". */
+export type Amount = bigint | string;
+
 /** An exact decimal amount of money, such as "0.25". Inputs have at most 9 decimal places. */
 export type Money = string;
 
@@ -150,7 +153,10 @@ export interface Limit<Amount> {
   resetsAt: Date | undefined;
 }
 
-export type Quota = Limit<bigint>;
+export interface Quota extends Limit<Amount> {
+  /** What the amounts count. Empty for a meter without a definition. */
+  unit: string;
+}
 
 export interface Budget extends Limit<Money> {
   currency: string;
@@ -158,7 +164,9 @@ export interface Budget extends Limit<Money> {
 
 export interface UsageRow {
   meter: string;
-  total: bigint;
+  total: Amount;
+  /** What total counts. Empty for a meter without a definition. */
+  unit: string;
   /** Number of events. */
   count: bigint;
   start: Date;

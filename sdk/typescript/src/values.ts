@@ -1,7 +1,7 @@
 // Checks and conversions of quantities, money, times and text. Only a number that is money is rounded.
 
 import { InvalidRequestError } from "./errors.js";
-import type { Money } from "./types.js";
+import type { Amount, Money } from "./types.js";
 
 const MAX_QUANTITY = 2n ** 63n - 1n;
 const MONEY_SCALE = 9;
@@ -55,6 +55,21 @@ export function parseAmount(value: unknown, meter: string, { scale, symbol }: Sc
   throw new InvalidRequestError(`${n} of ${meter} has two readings, because the meter stores fractions`, {
     hint: `write "${n} ${symbol}" or "${formatDecimal(n, scale, 0)} ${symbol}"`,
   });
+}
+
+/** Seconds under such a name would be read as nanoseconds. */
+function isNanoseconds(meter: string, { scale, symbol }: Scale): boolean {
+  return meter.endsWith("_ns") && scale === 9 && symbol === "s";
+}
+
+/** Converts an integer that the ledger stores to the amount of a result. */
+export function toAmount(units: bigint, meter: string, scale: Scale): Amount {
+  return scale.scale === 0 || isNanoseconds(meter, scale) ? units : formatDecimal(units, scale.scale, 0);
+}
+
+/** Returns what the result of toAmount counts. It is empty for a meter without a definition. */
+export function unitOf(meter: string, scale: Scale): string {
+  return isNanoseconds(meter, scale) ? "ns" : scale.symbol;
 }
 
 function parseDecimal(value: unknown, name: string, scale: number): bigint {

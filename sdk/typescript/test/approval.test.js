@@ -105,7 +105,7 @@ describe("approvals", { concurrency: true }, () => {
   test("an allowed request is claimed once for its key", async () => {
     const claim = async () => client.claimApproval(await client.requestApproval("pay", { amount: 5 }, { idempotencyKey: "steps" }), { amount: 5 });
     await (await claim()).report("executed");
-    await failure(claim(), AlreadyClaimedError);
+    assert.match((await failure(claim(), AlreadyClaimedError)).hint, /new idempotency key/);
   });
 
   test("an allowed call without a key runs each time", async () => {

@@ -63,7 +63,7 @@ export function lossyProxy(t, lose) {
   return serve(t, async (request, response) => {
     const upstream = await fetch(nodes[0] + request.url, {
       method: request.method,
-      headers: { authorization: request.headers.authorization, "content-type": "application/json" },
+      headers: Object.entries(request.headers).filter(([name]) => /^(authorization|content-type|creto-.*)$/.test(name)),
       body: request.body || undefined,
     });
     const body = await upstream.text();

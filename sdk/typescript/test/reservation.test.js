@@ -91,7 +91,30 @@ for (const [mode, connect] of modes) {
       await reservation.settle("30s");
     });
     await (await client.reserve("gpu_seconds", "60s")).settle(0);
-    assert.equal((await client.usage({ meter: "gpu_seconds" }))[0].total, 3_752_500n);
+    assertHas((await client.usage({ meter: "gpu_seconds" }))[0], { total: "3752.5", unit: "s" });
+  });
+
+  test(`${mode}: results of a meter with a scale are in its unit`, async () => {
+    const client = connect(await createAgent("--quota", "gpu_seconds=100s/total"));
+    await client.record({ gpu_seconds: "2.5s", sandbox_cpu_ns: "2s", tokens: 7 }, { cost: "0.25" });
+    assert.equal((await client.reserve("gpu_seconds", "60s")).amount, "60");
+    assertHas((await client.quotas())[0], { limit: "100", used: "2.5", reserved: "60", remaining: "37.5", unit: "s" });
+    for (const spend of [() => client.record({ gpu_seconds: "40s" }), () => client.reserve("gpu_seconds", "40s")]) {
+      const error = await failure(spend(), QuotaExceededError);
+      assertHas(error, { limit: "100", remaining: "37.5", requested: "40" });
+      assert.match(error.message, /^cannot spend 40 s of gpu_seconds: .* has 37\.5 left/);
+    }
+    assert.deepEqual(Object.fromEntries((await client.usage()).map(({ meter, total, unit }) => [meter, [total, unit]])), {
+      cost_usd: ["0.25", "USD"], gpu_seconds: ["2.5", "s"], sandbox_cpu_ns: [2_000_000_000n, "ns"], tokens: [7n, ""],
+    });
+  });
+
+  test(`${mode}: a resent request does not adopt another call's reservation`, async (t) => {
+    const agent = await createAgent("--budget", "10USD/total");
+    await connect(agent).reserveBudget("1", { idempotencyKey: "job" });
+    const seen = new Set();
+    const { url } = await lossyProxy(t, ({ body }) => !seen.has(body) && seen.add(body));
+    await failure(connect(agent, { urls: url }).reserveBudget("1", { idempotencyKey: "job" }), ConflictError);
   });
 
   test(`${mode}: concurrent reservations stay within a budget`, async () => {

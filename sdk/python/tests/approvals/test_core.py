@@ -36,7 +36,7 @@ def test_claim_reports_and_settles(cluster, client):
     with pytest.raises(KeyError), client.claim_approval(approval, BIG) as claim:
         claim.reservations[0].settle("0.25")
         raise KeyError
-    with pytest.raises(creto.AlreadyClaimedError, match="failed"):
+    with pytest.raises(creto.AlreadyClaimedError, match=r"failed \(check whether the action took effect"):
         client.claim_approval(approval, BIG)
     assert (client.budgets()[0].used, client.budgets()[0].reserved) == (Decimal("0.25"), 0)
 
@@ -263,7 +263,7 @@ def test_a_call_whose_early_check_is_too_old_runs_once(client, recorded, monkeyp
     _gate.run(client._http, gate.check(client._operations, _gate.Call(gate, (5,), {})))
     monkeypatch.setattr(_gate, "_START_WINDOW", 0)
     assert gate.wrap()(5) == "paid"
-    with pytest.raises(creto.AlreadyClaimedError, match="succeeded"):
+    with pytest.raises(creto.AlreadyClaimedError, match=r"succeeded .* key only for another action"):
         gate.wrap()(5)
     assert sorted(recorded()) == ["executed", "failed"]
 
@@ -286,7 +286,7 @@ def test_a_claim_keeps_an_unsettled_reservation_held(client):
     with pytest.raises(KeyError), client.claim_approval(approval, {"amount": 5}) as claim:
         claim.reservations[0].settle("2s")
         raise KeyError
-    assert client.usage("gpu_seconds")[0].total == 2000
+    assert client.usage("gpu_seconds")[0].total == 2
     assert (client.budgets()[0].used, client.budgets()[0].reserved) == (0, 3)
 
 

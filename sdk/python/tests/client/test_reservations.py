@@ -77,18 +77,41 @@ def test_amount_of_a_meter_with_a_scale_is_in_its_unit(connect):
             reservation.settle(30)
         reservation.settle("30s")
     client.reserve("gpu_seconds", "60s").settle(0)
-    assert client.usage("gpu_seconds")[0].total == 3_753_050
+    (row,) = client.usage("gpu_seconds")
+    assert (row.total, row.unit) == (Decimal("3753.05"), "s")
 
 
-def test_token_without_a_role_knows_the_scale(creto_cluster, tmp_path):
+def test_results_of_a_meter_with_a_scale_are_in_its_unit(creto_cluster, agent, connect):
+    creto_cluster.run("quota", "set", agent.account, "gpu_seconds", "100s")
+    client = connect()
+    client.record({"gpu_seconds": "2.5s", "sandbox_cpu_ns": "2s", "tokens": 7}, cost="0.25")
+    assert client.reserve("gpu_seconds", "60s").amount == 60
+    (quota,) = client.quotas("gpu_seconds")
+    assert (quota.limit, quota.used, quota.reserved, quota.remaining) == (100, 2.5, 60, 37.5)
+    for spend in (lambda meter, n: client.record({meter: n}), client.reserve):
+        with pytest.raises(creto.QuotaExceededError, match=r"has 37\.5 of 100 s of gpu_") as raised:
+            spend("gpu_seconds", "40s")
+        error = raised.value
+        assert (error.limit, error.remaining, error.requested, error.unit) == (100, 37.5, 40, "s")
+    assert {row.meter: (row.total, row.unit) for row in client.usage()} == {
+        "cost_usd": (0.25, "USD"),
+        "gpu_seconds": (2.5, "s"),
+        "sandbox_cpu_ns": (2 * 10**9, "ns"),
+        "tokens": (7, ""),
+    }
+
+
+def test_token_of_a_service_knows_the_scale(creto_cluster, tmp_path):
     run, token = creto_cluster.run, tmp_path / "token"
     service = run("identity", "create", "--type=service", f"--out={tmp_path}/key", "--plain", "-q")
     run("token", "create", f"--agent={service.strip()}", f"--out={token}")
     run("meter", "define", "stored", "--unit=GB", "--scale=2", "--description=private")
-    account = creto_cluster.create_agent().account
+    other = creto_cluster.create_agent()
+    with other.client() as client:
+        client.record({"tokens": 1})
+    account = other.account
     with creto.Client(creto_cluster.urls, token=token.read_text().strip(), account=account) as client:
-        with pytest.raises(creto.CretoError):
-            client.usage()
+        assert client.usage() == []
         with pytest.raises(creto.InvalidRequestError, match=r'"5 GB" or "0\.05 GB"'):
             client.record({"stored": 5})
         assert not client.record({"stored": "5GB", "undefined": 1}).duplicate
@@ -143,6 +166,13 @@ def test_lost_response_is_no_repeat(connect, proxy):
     proxy.faults = ["lose"]
     with pytest.raises(creto.ConflictError):
         client.reserve_budget("1", idempotency_key="job")
+
+
+def test_resent_request_does_not_adopt_another_calls_reservation(connect, proxy):
+    first = connect().reserve_budget("1", idempotency_key="job")
+    proxy.faults = ["lose"]
+    with pytest.raises(creto.ConflictError, match=f"reservation {first.id} "):
+        connect(urls=proxy.url).reserve_budget("1", idempotency_key="job")
 
 
 def test_resume_settles_once(connect):
