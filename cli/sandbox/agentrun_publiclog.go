@@ -71,5 +71,5 @@ func (r *agentRun) runInPublic(ctx context.Context, a *agentClient) error {
 	if !r.programStarted { // as above
 		return failure
 	}
-	return &exit.Failure{Code: failure.Code, Err: fmt.Errorf("run %d has failed with exit code %d; its page says why", r.public.run, failure.Code)}
+	return &exit.Failure{Code: failure.Code, Err: fmt.Errorf("run %d has failed with exit code %d; see its page", r.public.run, failure.Code)}
 }

@@ -185,7 +185,7 @@ func refuseWork(t *testing.T, s *shop, ada *shell) {
 	s.Call(gitea.Admin, "DELETE "+shopAPI+"/branch_protections/"+url.PathEscape("agent/**"), nil, nil)
 	script := strings.Join([]string{
 		"git clone -q " + shopURL + " . && git lfs install --local", find(t, r.stderr, `(git fetch .*)`), find(t, r.stderr, `(cp -R .*)`),
-		"git checkout -q $(git for-each-ref --format='%(refname)' 'refs/remotes/run-*/branches/**') && cat status notes logo.bin",
+		"git checkout -q $(git for-each-ref --format='%(refname)' 'refs/remotes/run-*/uncommitted') && cat status notes logo.bin",
 	}, "\n")
 	wantText(t, s.Shell(script), "unsigned\ndraft\nlogo-2")
 }
