@@ -9,6 +9,7 @@ import (
 
 	"github.com/creto-systems/creto/nhi/authz"
 	"github.com/creto-systems/creto/sandbox/kind"
+	"github.com/creto-systems/creto/sandbox/runspec"
 	creto "github.com/creto-systems/creto/sdk/go"
 	"github.com/creto-systems/creto/test/fakes/githost"
 	"github.com/creto-systems/creto/test/lane"
@@ -50,7 +51,9 @@ func TestPushOfARunIsApprovedAndSurvivesItsNode(t *testing.T) {
 	c, node := startPushCluster(t, host)
 	s := c.Agent(t).Create(t, creto.SandboxOptions{Secrets: []string{kind.RunSecret, "git-token"}})
 	old := host.Ref(app, main)
-	head := sandboxtest.Shell(t, s, `set -e; git clone -q `+url+`; cd app; git push -q origin HEAD:agent/fix
+	_, err := s.Exec(t.Context(), creto.Command{Args: runspec.CloneCommand(url, "/home/sandbox/app")}) // as --repo does
+	must(t, err)
+	head := sandboxtest.Shell(t, s, `set -e; cd app; git push -q origin HEAD:agent/fix
 head -c 2000000 /dev/urandom >big; git add big; git -c user.name=a -c user.email=a@example.com commit -q --amend -m big; git rev-parse HEAD`)
 
 	sandboxtest.Shell(t, s, "touch shown")
