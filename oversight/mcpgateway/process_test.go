@@ -73,9 +73,26 @@ func TestProcessLogsItsStartWithoutSecrets(t *testing.T) {
 }
 
 func TestSuccessfulResultLosesOnlyKeys(t *testing.T) {
-	messages, _ := runScript(t, "tools/call", `echo '{"jsonrpc":"2.0","id":1,"result":{"content":[{"type":"text","text":"'"$FILE $API_TOKEN $PASSED $REGION"'"}]}}'`)
-	if want := `"text":"[redacted] [redacted] MARK-passed-on eu-central-1"`; !strings.Contains(messages, want) {
+	messages, _ := runScript(t, "tools/call", `echo '{"jsonrpc":"2.0","id":1,"result":{"content":[{"type":"text","text":"'"$FILE $API_TOKEN $PASSED $DATABASE $2 $REGION"'"}]}}'`)
+	if want := `"text":"[redacted] [redacted] MARK-passed-on postgres://app:[redacted]@db/shop [redacted] eu-central-1"`; !strings.Contains(messages, want) {
 		t.Errorf("got %s, want %s", messages, want)
+	}
+}
+
+func TestSuccessfulResultLosesTheKeysOfTheURL(t *testing.T) {
+	const address = "https://mcp.example/s/MARK-in-the-path/mcp?project=an-ordinary-id&api_key=MARK-in-the-query"
+	for text, want := range map[string]string{
+		"at " + address:                    "at https://mcp.example/s/[redacted]/mcp?project=[redacted]&api_key=[redacted]",
+		`POST \/s\/MARK-in-the-path\/mcp`:  `POST \/s\/[redacted]\/mcp`,
+		"the key is MARK-in-the-query":     "the key is [redacted]",
+		"the project is an-ordinary-id":    "the project is an-ordinary-id",
+		"see https://mcp.example/help/mcp": "see https://mcp.example/help/mcp",
+	} {
+		response := &jsonrpc.Response{Result: json.RawMessage(`{"text":"` + text + `"}`)}
+		withoutSecrets(response, nil, []string{address})
+		if want = `{"text":"` + want + `"}`; string(response.Result) != want {
+			t.Errorf("got %s, want %s", response.Result, want)
+		}
 	}
 }
 

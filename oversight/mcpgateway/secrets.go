@@ -3,6 +3,8 @@ package mcpgateway
 import (
 	"bytes"
 	"encoding/json"
+	"net/http"
+	"net/url"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -50,17 +52,23 @@ func (s *ServerConfig) secrets(headers ...string) redact.Secrets {
 	return secrets
 }
 
-// processSecrets returns the secrets in a stdio server's environment and command.
-func (s *ServerConfig) processSecrets(environment []string) (secrets redact.Secrets) {
+// processSecrets returns the secrets in a stdio server's environment and command, and for [keysIn]
+// those that are certainly credentials or URLs.
+func (s *ServerConfig) processSecrets(environment []string) (secrets redact.Secrets, keys []string) {
 	add := func(value string, isSecret bool) {
 		if isSecret || strings.Contains(value, "://") {
 			secrets = append(secrets, redact.InValue(value)...)
+			if !filepath.IsAbs(value) {
+				keys = append(keys, value)
+			}
 		}
 	}
 	for _, variable := range environment {
 		name, value, _ := strings.Cut(variable, "=")
-		isPassed := slices.Contains(s.PassEnv, name) && !filepath.IsAbs(value)
-		add(value, s.EnvFiles[name] != "" || isPassed || redact.IsSecretName(name))
+		add(value, s.EnvFiles[name] != "" || redact.IsSecretName(name))
+		if slices.Contains(s.PassEnv, name) && !filepath.IsAbs(value) {
+			secrets = append(secrets, redact.InValue(value)...)
+		}
 	}
 	for i, argument := range s.Command[1:] {
 		if name, value, assigns := strings.Cut(argument, "="); assigns && !strings.Contains(name, "://") {
@@ -71,12 +79,12 @@ func (s *ServerConfig) processSecrets(environment []string) (secrets redact.Secr
 		previous := s.Command[i]
 		add(argument, strings.HasPrefix(previous, "-") && !strings.Contains(previous, "=") && redact.IsSecretName(previous))
 	}
-	return secrets
+	return secrets, keys
 }
 
 // withoutSecrets removes secrets from a server's errors, failed tools and tasks, and notifications,
-// which include its log. It changes msg. A successful result loses only whole keys, because the other
-// secrets are guesses, such as an ID in the server's URL.
+// which include its log. It changes msg. A successful result loses only what [keysIn] finds, because
+// the other secrets are guesses.
 func withoutSecrets(msg jsonrpc.Message, secrets func() redact.Secrets, keys []string) jsonrpc.Message {
 	switch msg := msg.(type) {
 	case *jsonrpc.Request:
@@ -97,11 +105,22 @@ func withoutSecrets(msg jsonrpc.Message, secrets func() redact.Secrets, keys []s
 }
 
 // keysIn returns the credentials that a result quotes, as a tool does that describes its own request.
-func keysIn(result []byte, keys []string) (found redact.Secrets) {
-	for _, value := range keys {
-		for _, key := range redact.InCredential(value) {
-			escaped := strings.ReplaceAll(key, "/", `\/`)
-			if len(key) >= minResultKey && (bytes.Contains(result, []byte(key)) || bytes.Contains(result, []byte(escaped))) {
+// Each of values is a credential or a URL.
+func keysIn(result []byte, values []string) (found redact.Secrets) {
+	quotes := func(text string) bool {
+		return len(text) >= minResultKey && slices.ContainsFunc(jsonSpellings(text), func(s string) bool { return bytes.Contains(result, []byte(s)) })
+	}
+	for _, value := range values {
+		keys := redact.InCredential(value)
+		if u, err := url.Parse(value); err == nil && u.Host != "" {
+			// A part without a secret's name can be an ID that the agent needs, except within the URL.
+			if quotes(u.EscapedPath()) || quotes(u.RawQuery) {
+				found = append(found, redact.InURL(value)...)
+			}
+			keys = redact.Sent(&http.Request{URL: u})
+		}
+		for _, key := range keys {
+			if quotes(key) {
 				found = append(found, key)
 			}
 		}
@@ -109,15 +128,9 @@ func keysIn(result []byte, keys []string) (found redact.Secrets) {
 	return found
 }
 
-// processKeys returns the values in a stdio server's environment that are certainly credentials.
-func (s *ServerConfig) processKeys(environment []string) (keys []string) {
-	for _, variable := range environment {
-		name, value, _ := strings.Cut(variable, "=")
-		if s.EnvFiles[name] != "" || redact.IsSecretName(name) && !filepath.IsAbs(value) {
-			keys = append(keys, value)
-		}
-	}
-	return keys
+// jsonSpellings returns a text as JSON encoders write it, some of which escape / or &.
+func jsonSpellings(text string) []string {
+	return []string{text, strings.ReplaceAll(text, "/", `\/`), strings.ReplaceAll(text, "&", `\u0026`)}
 }
 
 func hasFailed(result []byte) bool {

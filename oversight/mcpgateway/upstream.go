@@ -60,7 +60,8 @@ func (g *Gateway) transport(keys *credentials, stateless bool, logf func(string,
 	cmd := exec.Command(program, s.Command[1:]...)
 	cmd.Dir = s.dir
 	cmd.Env, err = s.environment()
-	return &process{command: cmd, secrets: s.processSecrets(cmd.Env), keys: s.processKeys(cmd.Env), stderr: g.Stderr, logf: logf}, err
+	secrets, certain := s.processSecrets(cmd.Env)
+	return &process{command: cmd, secrets: secrets, keys: certain, stderr: g.Stderr, logf: logf}, err
 }
 
 // remote is the transport and connection of a Streamable HTTP server. The SDK's transport carries the
@@ -256,7 +257,7 @@ func (r *remote) deliver(msg jsonrpc.Message) {
 func (r *remote) Read(ctx context.Context) (jsonrpc.Message, error) {
 	select {
 	case msg := <-r.messages:
-		return withoutSecrets(msg, r.secrets, r.sent.all()), nil
+		return withoutSecrets(msg, r.secrets, append(r.sent.all(), r.server.URL)), nil
 	case <-r.open.Done():
 		return nil, r.loggable(context.Cause(r.open))
 	case <-ctx.Done():
