@@ -2,10 +2,13 @@ package gateway
 
 import (
 	"cmp"
+	"encoding/hex"
 	"net/http"
+	"strings"
 
 	"github.com/creto-systems/creto/internal/lazy/regexp"
 	"github.com/creto-systems/creto/meter/kind"
+	approval "github.com/creto-systems/creto/oversight/kind"
 )
 
 // Headers that name a call's session, in order of precedence. Claude Code, Codex and opencode send
@@ -20,7 +23,17 @@ func (x *exchange) labels() (session, subagent string) {
 	if h.Get("X-Openai-Subagent") != "" {
 		subagent = cmp.Or(subagent, firstLabel(h, "Thread-Id", "X-Openai-Subagent"))
 	}
-	return session, subagent
+	return withoutAddress(session), withoutAddress(subagent)
+}
+
+// withoutAddress replaces a label that has an e-mail address with its digest, because the log is
+// permanent. Calls with the same label still belong together.
+func withoutAddress(label string) string {
+	if !strings.Contains(label, "@") {
+		return label
+	}
+	digest := approval.CallDigest(label)
+	return hex.EncodeToString(digest[:16])
 }
 
 // firstLabel returns the first of the headers that has 1 to 128 ASCII characters without spaces.

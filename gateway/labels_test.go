@@ -38,6 +38,18 @@ func TestRepositoryLabel(t *testing.T) {
 	}
 }
 
+func TestLabelsLogNoAddress(t *testing.T) {
+	labels := func(session, subagent string) (string, string) {
+		return (&exchange{r: &http.Request{Header: http.Header{"X-Session-Id": {session}, "Creto-Subagent": {subagent}}}}).labels()
+	}
+	first, subagent := labels("chat-ada@example.org-1", "ada@example.org")
+	again, plain := labels("chat-ada@example.org-1", "reviewer")
+	other, _ := labels("chat-ada@example.org-2", "")
+	if strings.Contains(first+subagent, "example") || first == "" || first != again || first == other || plain != "reviewer" {
+		t.Errorf("got the sessions %q, %q and %q, and the sub-agents %q and %q", first, again, other, subagent, plain)
+	}
+}
+
 func TestRepositoryLabelRespectsDimensionLimit(t *testing.T) {
 	full := make(map[string]string)
 	for i := range kind.MaxDims {

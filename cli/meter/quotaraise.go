@@ -202,7 +202,8 @@ requester starts the raise with "creto approval claim".
 				if err := resolveAmounts(ctx, w.Client, w.Tenant(), q.meter, by); err != nil {
 					return err
 				}
-				p := kind.RaiseParams{Meter: q.meter, Period: q.period, By: *by.stored, For: o.last, Reason: o.reason}
+				// The parameters are permanent, so the requester's words are only in the reasoning.
+				p := kind.RaiseParams{Meter: q.meter, Period: q.period, By: *by.stored, For: o.last, Reason: "approved request"}
 				r, err := w.RequestApproval(ctx, creto.Request{
 					Operation: kind.Raise, Resource: "account:" + q.account.String(), Parameters: p.Map(), Reasoning: o.reason,
 				}, creto.WithAccount(q.account))
