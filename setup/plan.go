@@ -61,6 +61,7 @@ func (s *Setup) planTenant(ctx context.Context, leader hosts.Probe) (*tenant.Pla
 		Warn:       func(line string) { once(s.Log, "warning: "+line) },
 		Kept:       report(finding{kind: kept}),
 		Incomplete: report(finding{kind: pending}),
+		Blocked:    report(finding{kind: blocked}),
 		Ask:        s.Offer,
 		TrustNames: s.TrustNames,
 		Login:      s.Login,

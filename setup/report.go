@@ -1,12 +1,16 @@
 package setup
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/creto-systems/creto/setup/hosts"
 )
+
+// ErrBlocked means that a run did what it could, and that the rest needs more than time.
+var ErrBlocked = errors.New("parts of the file are not in effect; fix the faults above, and run setup again")
 
 // A finding is a way in which the cluster is not known to match the file. The check that makes one
 // also explains it to the user.
@@ -23,6 +27,7 @@ const (
 	kept                  // a change from the console or CLI, which stays
 	unchecked             // setup could not look
 	pending               // a part of the file is not in effect yet
+	blocked               // a fault keeps a part of the file from taking effect
 	down                  // a host that should serve calls does not
 )
 
@@ -84,7 +89,10 @@ func (s *Setup) report(needs []hosts.Need, m *membership) error {
 	if len(downHosts) > 0 {
 		return fmt.Errorf("%w: %s", hosts.ErrDown, strings.Join(downHosts, ", "))
 	}
-	if worst(s.tenantFindings) == pending { // last, because the exit code is 0
+	switch worst(s.tenantFindings) {
+	case blocked:
+		return fmt.Errorf("%s: %w", s.File.Path, ErrBlocked)
+	case pending: // last, because the exit code is 0
 		s.Log("warning: parts of %s are not in effect yet; see above, and then run setup again", s.File.Path)
 	}
 	return nil

@@ -213,7 +213,7 @@ func confirmSetup(ctx context.Context, env *cmdenv.Env, yes bool, question strin
 func setupError(env *cmdenv.Env, err error) error {
 	if errors.Is(err, hosts.ErrNotRunning) || errors.Is(err, hosts.ErrDown) {
 		err = &exit.Failure{Code: exit.Unavailable, Err: err}
-	} else if errors.Is(err, setup.ErrArchiveUnchecked) {
+	} else if errors.Is(err, setup.ErrArchiveUnchecked) || errors.Is(err, setup.ErrBlocked) {
 		err = &exit.Failure{Code: exit.Incomplete, Err: err}
 	}
 	if err == nil || !strings.Contains(err.Error(), "\n") {

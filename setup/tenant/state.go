@@ -217,7 +217,8 @@ type merger struct {
 	state    *State
 	restored bool    // this is the first run after a restore
 	unsaved  bool    // the plan has changed the state, which is not written yet
-	waiting  []error // what the file asks for but cannot have yet
+	waiting  []error // what the file asks for, but waits for a person
+	blocked  []error // what it asks for, but cannot have until a fault is fixed
 }
 
 func (t *merger) saveState(name string, a lastApplied) error {
@@ -310,5 +311,8 @@ func (t *merger) applyItem(ctx context.Context, item *planItem) error {
 func (t *merger) reportWaiting() {
 	for _, missing := range t.waiting {
 		t.cfg.Incomplete(missing.Error())
+	}
+	for _, fault := range t.blocked {
+		t.cfg.Blocked(fault.Error())
 	}
 }

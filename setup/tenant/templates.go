@@ -89,7 +89,7 @@ func (t *templatePlanner) planTemplates(ctx context.Context) (items []*planItem,
 			if !strings.HasPrefix(t.state.Applied[item.name].File, file.Image+" ") {
 				return nil, err
 			}
-			t.waiting = append(t.waiting, err) // a registry that is down must not block other changes
+			t.blocked = append(t.blocked, err) // a registry that is down must not block other changes
 			continue
 		}
 		body, err := file.Body(name, reference, digest)
@@ -113,7 +113,7 @@ func (t *templatePlanner) planTemplates(ctx context.Context) (items []*planItem,
 				return t.submit(ctx, kind.SetTemplateBudget, budget)
 			}, "set the %s: %s (%x), memory %s%s", item.name, reference, digest[:6], sandboxspec.FormatSize(body.Resources.Memory), sandboxspec.BudgetText(budget))
 		} else if problems := pool.GetProblems(); len(problems) > 0 {
-			t.waiting = append(t.waiting, t.File.ErrorAt(item.key, "a host cannot serve this template: %q", problems[0]))
+			t.blocked = append(t.blocked, t.File.ErrorAt(item.key, "a host cannot serve this template: %q", problems[0]))
 		}
 		items = append(items, item)
 	}

@@ -36,8 +36,10 @@ type Config struct {
 	Warn func(line string)
 	// Kept receives each change from the console or CLI that differs from the file, and stays.
 	Kept func(line string)
-	// Incomplete receives each part of the file that cannot be applied yet.
+	// Incomplete receives each part of the file that waits for people to sign in or confirm.
 	Incomplete func(line string)
+	// Blocked receives each part of the file that a fault keeps from taking effect.
+	Blocked func(line string)
 	// Ask returns the operator's answer to a question, or false if nobody can answer.
 	Ask func(question string) bool
 	// TrustNames accepts, with a warning, a person who signs in under a name that the file was waiting for.

@@ -164,11 +164,11 @@ func (t *workloadPlanner) planWorkload(ctx context.Context, key string, team spe
 	switch {
 	case binding != nil && unchanged && !owner.outdated && item.cluster == last.Cluster && !last.Started:
 		if binding.GetProblem() != "" {
-			t.waiting = append(t.waiting, t.File.ErrorAt(key, "%s", binding.GetProblem()))
+			t.blocked = append(t.blocked, t.File.ErrorAt(key, "%s", binding.GetProblem()))
 		}
 		item.steps = nil
 	case owner.inactive:
-		t.waiting = append(t.waiting, t.File.ErrorAt(key, "its owner %s is suspended or revoked, so its team, scope and claims are not applied; "+
+		t.blocked = append(t.blocked, t.File.ErrorAt(key, "its owner %s is suspended or revoked, so its team, scope and claims are not applied; "+
 			"write another owner, or hand the workload over on its page in the console", owner.name))
 		item.file, item.steps = last.File, nil
 		p.waits = true
