@@ -111,7 +111,7 @@ func adminGuides(t *testing.T, c *company, deputy *person, payments *stripe.Serv
 
 	// Meters and budgets.
 	change("account create --name acme")
-	change("quota set acme images 3 --period total", "|Period|total|")
+	change("quota set acme exports 3 --period total", "|Period|total|")
 	change("customer create acme --name acme --currency USD --external-id cus_1", "cus_1")
 	change("meter define boxes --unit box --kind box --property n")
 	change("meter define boxes --unit box --kind box --property n --negative", "|Version|1|2|", "|Negative|not set|yes|")

@@ -193,7 +193,7 @@ func sparesStarveNoCall(t *testing.T, s *scenario) {
 	config := passThrough(p, nil)
 	config["wait"] = (kind.SpareLifetime / 2).String()
 	replica, a := s.newGateway(config), s.newAgent(dollar)
-	g.awaitSpares(a, request{limit: 5000})     // holds 0.075 USD
+	g.awaitSpares(a, request{limit: 3500})     // holds 0.053 USD; over a sixteenth of the budget, it gets no spare
 	replica.succeed(a, request{limit: 64_000}) // needs 0.96 USD
 	if s.run(t, "event", "list", "--agent", a.name, "--outcome", "quota_exhausted", "-q") == "" {
 		t.Error("the spare never blocked the call")
