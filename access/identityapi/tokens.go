@@ -27,22 +27,30 @@ func (i *Service) ListTokens(ctx context.Context, req *cretov1.ListTokensRequest
 		size = 100
 	}
 	list := registry.ListTokens
-	if member, _ := i.Viewer(ctx); member != nil {
+	member, _ := i.Viewer(ctx)
+	if member != nil {
 		list = member.ListTokens
 	}
 	resp := new(cretov1.ListTokensResponse)
 	err := i.read(ctx, req.GetTenant(), nil, cretov1.Consistency_CONSISTENCY_LINEARIZABLE, func(_ ledger.Tenant, v ledger.View, asOf uint64, info *cretov1.ReadInfo) error {
 		resp.Read = info
+		now := max(info.GetTimeNs(), i.Now())
 		tokens := list(ledger.RegistryView(v), after, size, asOf)
 		for _, t := range tokens {
-			validity, err := authn.ValidityOf(ledger.RegistryView(v), t, asOf, max(info.GetTimeNs(), i.Now()))
+			validity, err := authn.ValidityOf(ledger.RegistryView(v), t, asOf, now)
 			if err != nil {
 				return err
 			}
-			resp.Tokens = append(resp.Tokens, TokenMessage(t, validity))
+			m := TokenMessage(t, validity)
+			if leaf, ok := v.Leaf(t.Created); ok {
+				m.CreatedNs = leaf.Time
+			}
+			resp.Tokens = append(resp.Tokens, m)
 		}
 		if len(tokens) == size {
 			resp.NextCursor = base64.RawURLEncoding.EncodeToString(tokens[size-1].ID[:])
+		} else if member == nil {
+			resp.ReadTokens = readTokenMessages(v, now)
 		}
 		return nil
 	})
@@ -50,6 +58,20 @@ func (i *Service) ListTokens(ctx context.Context, req *cretov1.ListTokensRequest
 		return nil, err
 	}
 	return resp, nil
+}
+
+func readTokenMessages(v ledger.View, now int64) (messages []*cretov1.ReadToken) {
+	for _, t := range ledger.ReadTokens(v) {
+		m := &cretov1.ReadToken{Id: t.ID[:], UntilNs: t.Expires, CreatedIndex: t.Added, Status: "live"}
+		for _, role := range t.Roles.Roles() {
+			m.Roles = append(m.Roles, role.String())
+		}
+		if t.Expires != 0 && now >= t.Expires {
+			m.Status = "expired"
+		}
+		messages = append(messages, m)
+	}
+	return messages
 }
 
 // TokenMessage describes a token without its secret.

@@ -52,6 +52,8 @@ var Breaks = []Break{
 	script(setStrict, "strict.txt", "exec creto tenant set --strict=false\nexec", "exit 1 creto tenant set --strict=false\nexit 2"),
 	script(setStrict, "strict.txt", "exec creto tenant set --member-default", "exec creto tenant set --strict"),
 	{Changelog: setStrict, Test: "TestCommandsAndFlags", Report: "creto tenant set --member-default: removed"},
+	script(readTokens, "agent.txt", "! stdout ' live '", "! stdout ' (bot|sub) .* live '"),
+	script(readTokens, "token.txt", `! stdout '"status": "live"'`, `stdout -count=1 '"status": "live"'`),
 	script(tokensExpire, "registrar.txt", "auditor --out auditor-token", "auditor --ttl 9000h --out auditor-token"),
 	script(tokensExpire, "tenant.txt", "--out second-token", "--role auditor --out second-token"),
 	script(tokensExpire, "tokenexpiry.txt", "--out reader", "--role auditor --out reader"),
@@ -299,6 +301,7 @@ const (
 	newTenants   = "New tenants are strict"
 	createFlags  = "`tenant create` has no `--strict` or `--member-default`"
 	setStrict    = "`tenant set --strict` also makes `member` the default role, and cannot be turned off"
+	readTokens   = "`creto token list` also lists read tokens"
 	tokensExpire = "Every new token expires"
 )
 

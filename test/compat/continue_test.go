@@ -301,6 +301,9 @@ func (u *user) compareOutputs(release string, restored bool) {
 		}
 		var got any
 		check(u.t, json.Unmarshal([]byte(u.run(line+" -o json")), &got))
+		if rows, ok := got.([]any); ok && line == "token list" { // releases left out the read tokens
+			got = slices.DeleteFunc(rows, func(row any) bool { return row.(map[string]any)["roles"] != nil })
+		}
 		compareJSON(u.t, "creto "+line+": ", got, want)
 	}
 }

@@ -52,6 +52,7 @@ type agentTokenView struct {
 	Link    string         `json:"link_id,omitempty"`
 	Account string         `json:"account,omitempty" table:"account"`
 	Kinds   []string       `json:"kinds"`
+	Roles   []string       `json:"roles,omitempty"` // of a read token
 	Expires cmdenv.Instant `json:"expires"`
 	Status  string         `json:"status"`
 	Index   cmdenv.Count   `json:"index"`
@@ -67,6 +68,14 @@ func agentTokenOf(t *cretov1.Token) agentTokenView {
 		SHA256: cmdenv.HashOf(t.GetId()), Agent: cmdenv.IDOf(t.GetAgent()), Link: cmdenv.HashOf(t.GetLinkId()), Account: cmdenv.IDOf(t.GetAccount()), Kinds: t.GetActions(),
 		Expires: cmdenv.InstantNs(t.GetEffectiveUntilNs()), TokenExpires: cmdenv.InstantNs(t.GetUntilNs()),
 		Status: t.GetStatus(), Reason: t.GetReason(), Index: cmdenv.Count(t.GetCreatedIndex()),
+	}
+}
+
+func readTokenOf(t *cretov1.ReadToken) agentTokenView {
+	expires := cmdenv.InstantNs(t.GetUntilNs())
+	return agentTokenView{
+		SHA256: cmdenv.HashOf(t.GetId()), Kinds: []string{}, Roles: t.GetRoles(), Expires: expires, TokenExpires: expires,
+		Status: t.GetStatus(), Index: cmdenv.Count(t.GetCreatedIndex()),
 	}
 }
 
@@ -296,9 +305,10 @@ func tokenClock(ctx context.Context, w *signing.Actor) time.Time {
 func newTokenListCmd(env *cmdenv.Env) *cobra.Command {
 	var limit uint32
 	c := &cobra.Command{
-		Use: "list", Short: "List agent and service tokens", Args: cmdenv.NoArgs,
-		Long: `List agent and service tokens. The expiry and status account for the token's delegation and
-identity. With -o json, "token_expires" is the token's own expiry and "reason" explains an early end.`,
+		Use: "list", Short: "List tokens", Args: cmdenv.NoArgs,
+		Long: `List the tokens of agents and services, and then the read tokens, which have roles and no agent.
+The expiry and status account for the token's delegation and identity. With -o json,
+"token_expires" is the token's own expiry and "reason" explains an early end.`,
 		Example: "  creto token list\n  creto token list -o jsonl",
 		RunE: func(c *cobra.Command, _ []string) error {
 			return env.TenantCall(c.Context(), func(ctx context.Context, cl *creto.Client, tenant []byte) error {
@@ -308,7 +318,7 @@ identity. With -o json, "token_expires" is the token's own expiry and "reason" e
 					if err != nil {
 						return nil, "", err
 					}
-					return cmdenv.Map(r.GetTokens(), agentTokenOf), r.GetNextCursor(), nil
+					return append(cmdenv.Map(r.GetTokens(), agentTokenOf), cmdenv.Map(r.GetReadTokens(), readTokenOf)...), r.GetNextCursor(), nil
 				})
 			})
 		},
@@ -345,7 +355,7 @@ like "creto token create".`,
 				copy(b.Account[:], old.GetAccount())
 				w.BeforeSecondAdmin(signing.Note(storedTokenNote+" If this command ends before that, the old token stays valid: "+
 					"revoke it with `creto token revoke %x`.", out, digest[:]))
-				v, err := createAgentToken(ctx, env, w, b, out, ttl)
+				v, err := createAgentToken(ctx, env, w, b, out, cmp.Or(ttl, lifetimeOf(old)))
 				if err != nil {
 					return err
 				}
@@ -366,8 +376,16 @@ like "creto token create".`,
 	}
 	c.Flags().StringVar(&out, "out", "", "file to write the new token to")
 	c.Flags().DurationVar(&overlap, "overlap", 0, "how long the old token stays valid")
-	c.Flags().DurationVar(&ttl, "ttl", 0, "lifetime of the new token (default: 90 days)")
+	c.Flags().DurationVar(&ttl, "ttl", 0, "lifetime of the new token (default: that of the old one)")
 	return c
+}
+
+// lifetimeOf returns for how long a token was issued, or 0 if that is unknown.
+func lifetimeOf(t *cretov1.Token) time.Duration {
+	if t.GetCreatedNs() == 0 {
+		return 0
+	}
+	return time.Duration(t.GetUntilNs() - t.GetCreatedNs()).Round(time.Second)
 }
 
 // findToken looks for a live token of the tenant.
