@@ -59,6 +59,7 @@ var ownGit = []string{
 	"update-index --add --info-only -z --stdin",
 	"update-index --add --remove --replace -z --stdin",
 	"update-ref --stdin",
+	"update-ref -d refs/remotes/origin/agent/run-*",
 	"worktree list --porcelain",
 	"write-tree",
 }

@@ -329,6 +329,7 @@ func TestDeliveryFollowsTheModel(t *testing.T) {
 	for _, q := range []sequence{ // new seeds have found these
 		{flag: pullRequest, fault: healthy, steps: []step{{"look at a colleague's branch", 0}, {"rebase on main", 0}}},
 		{flag: noDelivery, fault: healthy, steps: []step{{"commit", 1}, {"push", 6}, {"rebase on main", 5}}},
+		{flag: waits, fault: healthy, steps: []step{{"commit", 2}, {"push", 4}, {"reset", 9}, {"commit", 9}}},
 	} {
 		if found := play(t, q, seen); found != nil {
 			t.Errorf("%+v breaks the promise that %s: %s", q, found.promise, found.text)

@@ -76,6 +76,10 @@ func (r *Run) pushOwn(ctx context.Context, commit, branch string) error {
 			return fmt.Errorf("cannot check that it has the commits that the run has pushed there: %w", err)
 		} else if !contains {
 			flags = append(flags, "--force-with-lease="+heads+branch+":"+last)
+			// A push to a URL leaves this ref, which would make the replaced commits look as if the host had them.
+			if _, err := r.git(ctx, "update-ref", "-d", origin+branch); err != nil {
+				return err
+			}
 		}
 	}
 	return r.push(ctx, commit, branch, flags...)
