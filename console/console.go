@@ -35,6 +35,7 @@ import (
 	"github.com/creto-systems/creto/notify/expiry"
 	"github.com/creto-systems/creto/oversight/approvalapi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	"github.com/creto-systems/creto/sandbox/workstore"
 )
 
 // Prefix is the path under which the console is served.
@@ -54,6 +55,7 @@ type Config struct {
 	// Conn reaches the node's API. It must add no credentials: each call carries a session token.
 	Conn      grpc.ClientConnInterface
 	Approvals *approvalapi.Service
+	RunWork   *workstore.Store
 	// URL is where browsers reach the console, such as https://creto.example.com. Its path is ignored.
 	URL    string
 	Logger *slog.Logger

@@ -76,7 +76,8 @@ func (c *Console) privateRoutes() {
 	c.private("GET /sandboxes", readSandboxes, c.sandboxesPage)
 	c.private("GET /sandboxes/{id}", readSandbox, c.sandboxPage)
 	c.private("GET /runs", listRuns, runPages{c}.runsPage)
-	c.private("POST /runs/{id}/stop", readSandbox, runPages{c}.stopRun) // sandbox.MayStop decides
+	c.private("GET /runs/{id}/work", readSandbox, runPages{c}.downloadWork) // ReadRunWork decides
+	c.private("POST /runs/{id}/stop", readSandbox, runPages{c}.stopRun)     // sandbox.MayStop decides
 
 	c.private("GET /spend", readSpend, c.spendPage)
 	c.private("GET /calls", readSpend, c.callsPage)

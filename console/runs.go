@@ -3,8 +3,10 @@ package console
 import (
 	"context"
 	"fmt"
+	"net/http"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/creto-systems/creto/console/report"
 	runevidence "github.com/creto-systems/creto/evidence/run"
@@ -15,6 +17,7 @@ import (
 	"github.com/creto-systems/creto/sandbox"
 	sandboxkind "github.com/creto-systems/creto/sandbox/kind"
 	"github.com/creto-systems/creto/sandbox/runapi"
+	"github.com/creto-systems/creto/sandbox/savedwork"
 )
 
 // runPages lists, reads and stops runs.
@@ -26,7 +29,10 @@ func runViewer(r *request) runapi.Viewer {
 
 // runs returns the service for the signed-in person.
 func (c runPages) runs(r *request) *runapi.Service {
-	return &runapi.Service{Approvals: c.cfg.Approvals, Viewer: func(context.Context, *approvalapi.State) runapi.Viewer { return runViewer(r) }}
+	return &runapi.Service{
+		Approvals: c.cfg.Approvals, Work: c.cfg.RunWork,
+		Viewer: func(context.Context, *approvalapi.State) runapi.Viewer { return runViewer(r) },
+	}
 }
 
 func (c runPages) getRun(r *request, id uint64) (*cretov1.Run, error) {
@@ -51,6 +57,36 @@ func (c runPages) stopRun(r *request) error {
 		return err
 	}
 	return r.redirect(r.Path(fmt.Sprint("/sandboxes/", id))) // the page confirms it
+}
+
+// downloadWork sends a run's saved work.
+func (c runPages) downloadWork(r *request) error {
+	id, err := r.pathID()
+	if err != nil {
+		return err
+	}
+	read := func(req *cretov1.ReadRunWorkRequest) (*cretov1.ReadRunWorkResponse, error) {
+		return c.runs(r).ReadRunWork(r.Context(), req)
+	}
+	started := false
+	for part, err := range savedwork.Parts(r.Tenant, id, read) {
+		if err != nil && started {
+			panic(http.ErrAbortHandler) // the browser must not take a part of the file for all of it
+		} else if err != nil {
+			return err
+		}
+		if !started {
+			started = true
+			r.w.Header().Set("Content-Type", "application/zip")
+			r.w.Header().Set("Content-Length", fmt.Sprint(part.GetWork().GetSizeBytes()))
+			r.w.Header().Set("Content-Disposition", fmt.Sprintf(`attachment; filename="run-%d.zip"`, id))
+		}
+		_ = http.NewResponseController(r.w).SetWriteDeadline(time.Now().Add(time.Minute))
+		if _, err := r.w.Write(part.GetData()); err != nil {
+			break // the browser has gone
+		}
+	}
+	return nil
 }
 
 // guestRun is a run's page for a starter or an approver, whom the API shows neither the sandbox nor its

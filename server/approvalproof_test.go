@@ -38,6 +38,7 @@ type namedIdentity struct {
 	id      nhi.ID
 	key     *nhi.PrivateKey
 	passkey *webauthntest.Passkey
+	dir     string // of a node
 }
 
 // evidenceTest has an agent whose operation selects the chain of the same name.

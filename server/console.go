@@ -82,6 +82,7 @@ func (s *Server) newConsole(conn grpc.ClientConnInterface, providers map[nhi.ID]
 			return url
 		}
 	}
+	cfg.RunWork = s.runWork
 	c, err := console.New(cfg)
 	if err != nil {
 		return nil, err

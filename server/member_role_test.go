@@ -141,7 +141,10 @@ func (s *memberTenant) testEveryRPC(t *testing.T) {
 		r["PrepareApproval"] = prepareRequest(s.Tenant, p.id)
 		r["SearchToolCalls"] = &cretov1.SearchToolCallsRequest{Tenant: tenant, Owner: p.id[:]}
 		r["GetApprovalEvidence"] = &cretov1.GetApprovalEvidenceRequest{Tenant: tenant, RequestId: p.agent.approval}
-		run := runs.start(p.agent).id
+		played := runs.start(p.agent)
+		run := played.id
+		s.noError(played.saveWork(runs.node, "work"))
+		r["ReadRunWork"] = &cretov1.ReadRunWorkRequest{Tenant: tenant, Claim: run}
 		r["ListSandboxSamples"] = &cretov1.ListSandboxSamplesRequest{Tenant: tenant, Claim: run}
 		r["GetRun"] = &cretov1.GetRunRequest{Tenant: tenant, Claim: run}
 		return r

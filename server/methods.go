@@ -221,9 +221,10 @@ var methods = map[string]rule{
 	cretov1.SandboxSessionService_ListSandboxTemplates_FullMethodName:  of(roles.SandboxRead),
 
 	// The handlers limit each caller to their own runs; see runViewer.
-	cretov1.RunService_ListRuns_FullMethodName: of(roles.SandboxRead),
-	cretov1.RunService_GetRun_FullMethodName:   of(roles.SandboxRead),
-	cretov1.RunService_StopRun_FullMethodName:  of(roles.UsageRecord),
+	cretov1.RunService_ListRuns_FullMethodName:    of(roles.SandboxRead),
+	cretov1.RunService_GetRun_FullMethodName:      of(roles.SandboxRead),
+	cretov1.RunService_StopRun_FullMethodName:     of(roles.UsageRecord),
+	cretov1.RunService_ReadRunWork_FullMethodName: of(roles.SandboxRead),
 
 	// The handlers admit only the agent that created the sandbox.
 	cretov1.SandboxProcessService_StartProcess_FullMethodName:           of(roles.UsageRecord),
@@ -242,11 +243,13 @@ var methods = map[string]rule{
 	cretov1.SandboxWorkspaceService_RenameSandboxFile_FullMethodName:    of(roles.UsageRecord),
 	cretov1.SandboxWorkspaceService_MakeSandboxDirectory_FullMethodName: of(roles.UsageRecord),
 	cretov1.RunDeliveryService_BeginRun_FullMethodName:                  of(roles.UsageRecord),
+	cretov1.RunDeliveryService_WatchRun_FullMethodName:                  of(roles.UsageRecord),
 	cretov1.RunDeliveryService_FinishRun_FullMethodName:                 of(roles.UsageRecord),
 	cretov1.RunDeliveryService_FailRun_FullMethodName:                   of(roles.UsageRecord),
 
 	cretov1.SandboxNodeService_OfferSandboxes_FullMethodName: accessSandbox,
 	cretov1.SandboxNodeService_Attach_FullMethodName:         accessSandbox,
+	cretov1.SandboxNodeService_WriteRunWork_FullMethodName:   accessSandbox,
 	cretov1.SandboxNodeService_ApproveEgress_FullMethodName:  of(roles.EventSubmit), // the handler admits only the sandbox's node
 
 	cretov1.ClusterService_Status_FullMethodName:             accessOperator,
@@ -282,6 +285,7 @@ var methods = map[string]rule{
 	cretov1.NodeService_StateChunk_FullMethodName:   accessNode,
 	cretov1.NodeService_ReleaseState_FullMethodName: accessNode,
 	cretov1.NodeService_Dispute_FullMethodName:      accessNode,
+	cretov1.NodeService_ReadWorkCopy_FullMethodName: accessNode,
 
 	cretov1.TestClockService_SyncClock_FullMethodName: accessNode,
 

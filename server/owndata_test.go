@@ -213,7 +213,7 @@ func TestAgentRoleOnEveryRPC(t *testing.T) {
 	// These validate the empty request before they find that the token lacks their actions.
 	for _, name := range []protoreflect.Name{
 		"CreateSandbox", "ExtendSandbox", "SetSandboxTemplate", "DeleteSandboxTemplate", "StartProcess", "ReadSandboxFile", "WriteSandboxFile",
-		"WriteSandboxArchive", "ReadSandboxArchive", "StatSandboxFile", "RemoveSandboxFile", "RenameSandboxFile", "MakeSandboxDirectory",
+		"WriteSandboxArchive", "ReadSandboxArchive", "StatSandboxFile", "RemoveSandboxFile", "RenameSandboxFile", "MakeSandboxDirectory", "WatchRun",
 	} {
 		forTokens[name] = true
 	}
@@ -226,7 +226,8 @@ func TestAgentRoleOnEveryRPC(t *testing.T) {
 				open := shared[m.Name()] || credential == "token" && forTokens[m.Name()]
 				err := callAny(t, cc, method, s.Tenant)
 				// These have a rule, but only for the tokens of signed-in people.
-				forLogins := m.Name() == "GetNames" || m.Name() == "GetApprovalEvidence"
+				forLogins := m.Name() == "GetNames" || m.Name() == "GetApprovalEvidence" ||
+					m.Name() == "ReadRunWork" // also for the tokens that start runs; see TestOnlyItsPersonReadsSavedWork
 				if (status.Code(err) == codes.PermissionDenied) == open || !open && owndata.Allows(method) && !forLogins {
 					t.Errorf("%s %s: got %v, want allowed = %t", credential, method, err, open)
 				}

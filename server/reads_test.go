@@ -106,9 +106,13 @@ var notReads = map[string]bool{
 	cretov1.SandboxWorkspaceService_MakeSandboxDirectory_FullMethodName: true,
 	cretov1.RunService_StopRun_FullMethodName:                           true,
 	cretov1.RunDeliveryService_BeginRun_FullMethodName:                  true,
+	cretov1.RunDeliveryService_WatchRun_FullMethodName:                  true,
 	cretov1.RunDeliveryService_FinishRun_FullMethodName:                 true,
 	cretov1.RunDeliveryService_FailRun_FullMethodName:                   true,
 	cretov1.SandboxNodeService_OfferSandboxes_FullMethodName:            true,
+	cretov1.SandboxNodeService_WriteRunWork_FullMethodName:              true,
+	cretov1.RunService_ReadRunWork_FullMethodName:                       true, // the work is not in the log
+	cretov1.NodeService_ReadWorkCopy_FullMethodName:                     true,
 	cretov1.SandboxNodeService_Attach_FullMethodName:                    true,
 	cretov1.SandboxNodeService_ApproveEgress_FullMethodName:             true,
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/creto-systems/creto/billing/lost"
 	"github.com/creto-systems/creto/consensus"
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/sandbox/runapi"
 )
 
 // Run serves until ctx ends and then stops in order, or returns the first error of any part, or ErrRestart. The order of stopping:
@@ -59,6 +60,9 @@ func (s *Server) Run(ctx context.Context) error {
 	task("leader's duties", s.duties)
 	service("retention", s.retention)
 	service("survey of retention", s.watchRetention)
+	service("saved work of runs", func(ctx context.Context) error {
+		return s.runWork.Run(ctx, runapi.WorkIsErased(s.newApprovalService()))
+	})
 	service("cost rollups", s.prepareRollups)
 	service("repricing", s.repriceBudgets)
 	service("void approval requests", newVoidLeader(s).Run)

@@ -27,17 +27,27 @@ func runViewer(ctx context.Context, state *approvalapi.State) runapi.Viewer {
 		v.Person = c.loginIn(state.View, now)
 		v.Login = true
 	}
+	v.Token = c.tokenIn(state.View)
 	return v
 }
 
-// loginIn returns the person whose login the caller's token is, or zero. A run's own tokens are not.
-func (c *call) loginIn(v ledger.View, now int64) nhi.ID {
+// tokenIn returns the caller's agent or service token, or nil. A run's own tokens do not count.
+func (c *call) tokenIn(v ledger.View) *registry.Token {
 	_, id, ok := registry.ParseToken(string(c.caller.token))
 	if !ok || c.held.token == 0 || sandbox.RunOfToken(v, id) != 0 {
-		return nhi.ID{}
+		return nil
 	}
 	token, err := registry.ResolveToken(ledger.RegistryView(v), id, v.NextIndex())
 	if err != nil {
+		return nil
+	}
+	return token
+}
+
+// loginIn returns the person whose login the caller's token is, or zero.
+func (c *call) loginIn(v ledger.View, now int64) nhi.ID {
+	token := c.tokenIn(v)
+	if token == nil {
 		return nhi.ID{}
 	}
 	chain, err := registry.ResolveChain(ledger.RegistryView(v), token.Link, v.NextIndex())

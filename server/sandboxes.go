@@ -13,7 +13,7 @@ import (
 func (s *Server) newSandboxService() *sandboxapi.Service {
 	return sandboxapi.New(sandboxapi.Config{
 		Sandbox: s.domains.Sandbox, Approvals: s.approvalConfig(), Submit: (&eventService{s: s}).Submit,
-		Peer: sandboxPeer, Payloads: mayReadPayloads, RevocationIsNear: signin.RevocationIsNear, Now: s.now,
+		Peer: sandboxPeer, Payloads: mayReadPayloads, RevocationIsNear: signin.RevocationIsNear, Now: s.now, Work: s.runWork,
 	})
 }
 

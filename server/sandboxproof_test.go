@@ -84,7 +84,7 @@ func (e *receiptTest) joinNode() *namedIdentity {
 	e.check(err)
 	key, err := file.Private()
 	e.check(err)
-	return &namedIdentity{id: file.ID, key: key}
+	return &namedIdentity{id: file.ID, key: key, dir: joined.Dir}
 }
 
 // create returns the receipt that an honest node would sign for a new sandbox.

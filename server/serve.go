@@ -80,6 +80,7 @@ func (s *Server) register() error {
 	s.health = health.NewServer()
 	s.health.SetServingStatus(healthService, healthpb.HealthCheckResponse_NOT_SERVING)
 	invoices, issued := s.invoices, newCredentialService(s)
+	s.runWork = newWorkStore(s)
 	s.sandboxes = s.newSandboxService()
 	s.messages = s.newMessageService()
 	s.usageBatches = s.newUsageBatches()
@@ -223,7 +224,7 @@ func (s *Server) services(g grpc.ServiceRegistrar) {
 	cretov1.RegisterSandboxProcessServiceServer(g, s.sandboxes)
 	cretov1.RegisterSandboxWorkspaceServiceServer(g, s.sandboxes)
 	cretov1.RegisterRunDeliveryServiceServer(g, s.sandboxes)
-	cretov1.RegisterRunServiceServer(g, &runapi.Service{Approvals: s.newApprovalService(), Viewer: runViewer})
+	cretov1.RegisterRunServiceServer(g, &runapi.Service{Approvals: s.newApprovalService(), Viewer: runViewer, Work: s.runWork})
 	cretov1.RegisterSandboxListServiceServer(g, s.sandboxes)
 	cretov1.RegisterSandboxNodeServiceServer(g, s.sandboxes)
 }

@@ -43,6 +43,7 @@ import (
 	"github.com/creto-systems/creto/ops/keks"
 	oversightkind "github.com/creto-systems/creto/oversight/kind"
 	"github.com/creto-systems/creto/sandbox/sandboxapi"
+	"github.com/creto-systems/creto/sandbox/workstore"
 	"github.com/creto-systems/creto/server/admission"
 	"github.com/creto-systems/creto/server/datadir"
 	"github.com/creto-systems/creto/server/domains"
@@ -149,6 +150,7 @@ type Server struct {
 	channels  *notify.Service
 	workloads *workloadapi.Service
 	sandboxes *sandboxapi.Service
+	runWork   *workstore.Store
 	messages  *messageapi.Service
 	invoices  invoiceapi.Server
 	names     *nameapi.Service

@@ -39,7 +39,7 @@ const (
 	customers = "Customer details and external IDs"
 	usage     = "Stored copies and properties of usage"
 	reasons   = "Reasons, comments and suggestions"
-	runs      = "Output and details of runs"
+	runs      = "Output, details and saved work of runs"
 	attached  = "Other attached data"
 )
 

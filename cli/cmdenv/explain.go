@@ -39,7 +39,7 @@ var exitCodes = []struct {
 	{exit.Approval, "approval", "An approval was denied, has expired, was cancelled or is already used.", "Ask again with a new request."},
 	{exit.Unavailable, "unavailable", "No leader, no connection, overload or timeout.", "Try again; an event with the same id cannot take effect twice."},
 	{exit.NotNeeded, "not-needed", "No approval is needed: the policy allows the action as it is, and no request was opened.", "Proceed with the action."},
-	{exit.Undelivered, "undelivered", "A run's push, pull request or unsaved work did not reach the git host.", "The error says which, and on what branch the commits are."},
+	{exit.Undelivered, "undelivered", "A run's push or pull request did not reach the git host, or its work could not be saved.", "The error says which, and on what branch the commits are."},
 	{exit.Incomplete, "incomplete", "The command printed its result, but could not read or check a part.", "The error names each part. Get the missing role, access or input, or accept the result without it."},
 	{exit.Signature, "signature", "A signature, payload or identity in a proof is invalid.", "Keep the file: if it is undamaged, it is evidence."},
 	{exit.Inclusion, "inclusion", "An inclusion proof or the event count of a completeness file is invalid.", "Keep the file: if it is undamaged, it is evidence."},

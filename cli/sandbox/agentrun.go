@@ -23,7 +23,6 @@ import (
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	"github.com/creto-systems/creto/sandbox/kind"
 	"github.com/creto-systems/creto/sandbox/runspec"
-	"github.com/creto-systems/creto/sandbox/savedwork"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
 
@@ -52,7 +51,6 @@ type agentRun struct {
 	deadline time.Time // when the timeout ends
 
 	repo, upload, download, evidence string
-	ignoredUploads                   string          // paths that end with NUL
 	notUploaded                      map[string]bool // the ignored paths in the directory of --upload
 	cloneHints                       []string
 	task                             runTask
@@ -60,9 +58,10 @@ type agentRun struct {
 	public         *publicLog // nil unless outsiders can read the command's output
 	programStarted bool
 	requests       *requestWatcher
-	clone          *savedwork.Clone // nil without --repo
 	output         outputTail
-	saved          string // the directory with the work that the git host lacks
+	watched        bool // the node saves the work
+	saved          bool // the servers have work that the git host lacks
+	downloaded     bool // --download is complete
 
 	result    *resultView                // the program's, with -o json
 	delivered *cretov1.FinishRunResponse // nil unless the node has delivered the work
@@ -97,17 +96,19 @@ func (r *agentRun) run(ctx context.Context, a *agentClient) error {
 	if cause != "" {
 		reportFailure(ctx, a, s, cause)
 	}
-	if cause != "" && ctx.Err() != nil {
-		r.saveAfterInterrupt(ctx, s)
-	}
 	var info *cretov1.Sandbox
+	var record *cretov1.Run
 	if r.gone != nil {
-		info = r.gone.record.GetSandbox()
-	} else {
-		info, err = endRun(ctx, s, cause)
+		record = r.gone.record
+	} else if info, err = endRun(ctx, s, cause); err == nil {
+		record = r.awaitEnd(ctx, a, s)
+	}
+	if info.GetSession().GetEndedNs() == 0 && record != nil {
+		info = record.GetSandbox()
 	}
 	stop()
 	watcher.Wait()
+	r.fail(r.reportWork(record, s.ID()))
 	r.fail(r.summarize(info.GetSession().GetRun()))
 	if r.failure != nil {
 		a.reportDenials(ctx, info)
@@ -240,9 +241,6 @@ func (r *agentRun) work(ctx context.Context, a *agentClient, s *creto.Sandbox) (
 			r.fail(err)
 		}
 	}
-	if !ended {
-		r.saveWork(ctx, a, s, cause)
-	}
 	if r.download != "" && (r.failure == nil || ctx.Err() == nil) {
 		r.fail(exitWith(ctx, 0, r.downloadDir(ctx, s)))
 	}
@@ -280,10 +278,10 @@ func (r *agentRun) prepare(ctx context.Context, a *agentClient, s *creto.Sandbox
 			return err
 		}
 	}
-	if err := r.program.Install(ctx, s); err != nil || r.repo == "" {
+	if err := r.program.Install(ctx, s); err != nil {
 		return err
 	}
-	return r.watchClone(ctx, s)
+	return r.watchWork(ctx, a, s)
 }
 
 func (r *agentRun) downloadDir(ctx context.Context, s *creto.Sandbox) error {
@@ -293,6 +291,7 @@ func (r *agentRun) downloadDir(ctx context.Context, s *creto.Sandbox) error {
 	} else if err != nil {
 		return fmt.Errorf("the download to %s is incomplete: %w", r.download, err)
 	}
+	r.downloaded = true
 	return nil
 }
 

@@ -25,28 +25,36 @@ type goneRun struct {
 	ended  bool         // false if it may still be running
 }
 
-// readEnded returns the record of a run that has ended, or nil. It uses the newest login, which can read
-// a run that it cannot reach.
-func (r *agentRun) readEnded(ctx context.Context, a *agentClient, s *creto.Sandbox) *cretov1.Run {
-	ctx, cancel := context.WithTimeout(ctx, probeTime)
-	defer cancel()
+// readRun returns a run's record. It uses the newest login, which can read a run that it cannot reach.
+func (r *agentRun) readRun(ctx context.Context, a *agentClient, s *creto.Sandbox) (*cretov1.Run, error) {
 	conn := a.conn
 	if holder := r.env.Settings.TokenHolder(); holder != nil {
 		var err error
 		options := creto.Options{Addrs: r.env.Settings.Addrs, CA: r.env.Settings.CA, Token: holder.Newest(ctx)}
 		if conn, err = creto.Dial(ctx, options); err != nil {
-			return nil
+			return nil, err
 		}
 		defer conn.Close()
 	}
 	resp, err := cretov1.NewRunServiceClient(conn).GetRun(ctx, &cretov1.GetRunRequest{Tenant: a.tenant[:], Claim: s.ID()})
-	if err != nil || slices.Contains([]string{"queued", "starting", "running", "stopping"}, resp.GetRun().GetState()) {
-		return nil
-	}
-	return resp.GetRun()
+	return resp.GetRun(), err
 }
 
-// findGone returns nil if the command may still be able to deliver and save the run's work.
+func hasEnded(run *cretov1.Run) bool {
+	return !slices.Contains([]string{"queued", "starting", "running", "stopping"}, run.GetState())
+}
+
+// readEnded returns the record of a run that has ended, or nil.
+func (r *agentRun) readEnded(ctx context.Context, a *agentClient, s *creto.Sandbox) *cretov1.Run {
+	ctx, cancel := context.WithTimeout(ctx, probeTime)
+	defer cancel()
+	if run, err := r.readRun(ctx, a, s); err == nil && hasEnded(run) {
+		return run
+	}
+	return nil
+}
+
+// findGone returns nil if the command may still be able to deliver the run's work.
 func (r *agentRun) findGone(ctx context.Context, a *agentClient, s *creto.Sandbox) *goneRun {
 	if run := r.readEnded(ctx, a, s); run != nil {
 		return &goneRun{run, true}
@@ -73,7 +81,6 @@ func (r *agentRun) explainGone(tokenFailure error) error {
 	}
 	switch branches := r.gone.record.GetBranches(); {
 	case !r.task.delivers():
-		failure.Hints = append(failure.Hints, "work that the agent has not pushed is lost; with --repo and --wait, the node pushes it")
 	case len(branches) > 0:
 		failure.Hints = append(failure.Hints, "its work is on "+oneLine(strings.Join(branches, ", ")))
 	case r.gone.ended || tokenFailure == nil:

@@ -55,17 +55,6 @@ func (w *requestWatcher) watch(ctx context.Context) {
 	}
 }
 
-// hasDeniedPush reports whether a person is known to have denied one of the run's pushes.
-func (w *requestWatcher) hasDeniedPush(ctx context.Context) bool {
-	_ = w.poll(ctx, true) // the earlier polls have the rest
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return slices.ContainsFunc(w.asked, func(id uint64) bool {
-		d, _ := w.describe(ctx, id)
-		return d.GetApproval().GetOperation() == kind.ActionPush && d.GetOutcome() == "denied"
-	})
-}
-
 // reportUnused names a request whose action did not run. It withdraws one that is still open, as those
 // of the MCP gateway can be.
 func (w *requestWatcher) reportUnused(ctx context.Context, d *cretov1.ApprovalDetail) {

@@ -25,7 +25,7 @@ const (
 	taskFile = guest.Home + "/task.md"
 	// maxShownCommand is how many characters of the command approvers get.
 	maxShownCommand = 1000
-	// finishGrace is how long after the timeout the node saves the work without this command.
+	// finishGrace is how long after the timeout the node pushes the work without this command.
 	finishGrace = time.Minute
 )
 
@@ -93,7 +93,7 @@ func (r *agentRun) beginTask(ctx context.Context, a *agentClient, s *creto.Sandb
 	}
 	req := &cretov1.BeginRunRequest{
 		Tenant: tenant[:], Claim: s.ID(), Command: t.command, Issue: t.issue, Branch: t.branch, PullRequest: t.pullRequest, Deliver: t.delivers(),
-		Review: t.review, Base: t.base, PublicAnswer: t.publicAnswer, SavesWork: true,
+		Review: t.review, Base: t.base, PublicAnswer: t.publicAnswer,
 		FinishWithinSeconds: uint32((max(time.Until(r.deadline), 0) + finishGrace).Seconds()),
 	}
 	resp, err := pollNode(ctx, func() (*cretov1.BeginRunResponse, error) {
@@ -200,6 +200,6 @@ func (r *agentRun) summarize(run *cretov1.SandboxRun) error {
 		return nil
 	}
 	r.result.Branch, r.result.PullRequest = r.delivered.GetBranch(), r.delivered.GetPullRequest()
-	r.result.SavedWork = r.saved
+	r.result.WorkSaved = r.saved
 	return r.env.PrintObject(*r.result)
 }

@@ -50,10 +50,11 @@ func (r *agentRun) markUploads(ctx context.Context, s *creto.Sandbox) error {
 		return exit.LocalError(fmt.Errorf("--upload changes tracked files, which the run would publish: %s", nameSome(splitAtNUL(changed))),
 			"push those changes to a branch and pass it as --base, or upload only new files")
 	}
-	if r.ignoredUploads, err = r.git(ctx, s, "git", "ls-files", "--others", "--exclude-standard", "-z"); err != nil {
+	others, err := r.git(ctx, s, "git", "ls-files", "--others", "--exclude-standard", "-z")
+	if err != nil {
 		return explainGit(err, "list the uploaded files")
 	}
-	added := splitAtNUL(r.ignoredUploads)
+	added := splitAtNUL(others)
 	if changed == "" && len(added) == 0 {
 		return nil
 	}

@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	hintNewSandbox = "try again with a new sandbox; if this one had started, its files are lost"
+	hintNewSandbox = "try again with a new sandbox; unless this one was a run, its files are lost"
 	hintNodeLog    = "`creto sandbox template list` shows the nodes' problems; on a node, run `creto sandbox doctor`"
 )
 

@@ -149,7 +149,7 @@ type resultView struct {
 	// Where a run's work is.
 	Branch      string `json:"branch,omitempty"`
 	PullRequest string `json:"pull_request,omitempty"`
-	SavedWork   string `json:"saved_work,omitempty"` // the directory with what the git host lacks
+	WorkSaved   bool   `json:"work_saved,omitempty"` // the servers have what the git host lacks
 }
 
 func (r resultView) QuietID() string { return r.Claim.String() }

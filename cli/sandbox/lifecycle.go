@@ -198,7 +198,7 @@ func killAsAgent(ctx context.Context, env *cmdenv.Env, id string) error {
 func newKillCmd(env *cmdenv.Env) *cobra.Command {
 	return &cobra.Command{
 		Use: "kill ID", Short: "End a sandbox",
-		Long: `End a sandbox and show its final usage. Its files are lost.
+		Long: `End a sandbox and show its final usage. Its files are lost, but the work of a run is saved.
 
 With --agent or an agent's token, the agent kills its own sandbox. A login also stops the runs of your
 workloads, and of CI jobs that you started. Otherwise the command is signed by the tenant's authority,

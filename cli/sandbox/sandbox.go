@@ -21,7 +21,7 @@ func NewSandboxCmd(env *cmdenv.Env) *cobra.Command {
 	for _, verb := range []*cobra.Command{
 		newExecCmd(env), newShellCmd(env), newUploadCmd(env), newDownloadCmd(env), newLsCmd(env),
 		newPsCmd(env), newAttachCmd(env), newSignalCmd(env),
-		newExtendCmd(env), newKillCmd(env), newSandboxShowCmd(env), newLogCmd(env), newSandboxEvidenceCmd(env),
+		newExtendCmd(env), newKillCmd(env), newSandboxShowCmd(env), newLogCmd(env), newSandboxEvidenceCmd(env), newFetchCmd(env),
 	} {
 		c.AddCommand(env.CompleteFirst(verb, cmdenv.CompleteSandboxes))
 	}

@@ -67,6 +67,10 @@ type Node struct {
 	tasks    sync.WaitGroup
 	// attached outlives Run's context until the node has drained. Streams and events use it.
 	attached context.Context
+	// saving ends when a stopping node has no more time to save the work of its runs.
+	saving     context.Context
+	stopSaving context.CancelFunc
+	uploads    chan struct{} // counts the parts of saved work that are being sent
 
 	mu          sync.Mutex
 	changed     notifier
@@ -99,7 +103,7 @@ func Open(ctx context.Context, o Options) (*Node, error) {
 func open(ctx context.Context, o Options, driverOf func(Backend) driver.Driver) (_ *Node, err error) {
 	n := &Node{
 		Options: o, lock: flock.New(filepath.Join(o.Dir, lockFile)), memory: hostMemory(), offered: new(kind.OfferBody),
-		templates: map[nhi.Digest]*template{}, sessions: map[uint64]*session{},
+		templates: map[nhi.Digest]*template{}, sessions: map[uint64]*session{}, uploads: make(chan struct{}, maxUploads),
 	}
 	if n.signer, err = creto.NewAgent(creto.AgentConfig{Signer: o.Key, ID: o.ID, Tenant: o.Tenant, LedgerID: o.Ledger}); err != nil {
 		return nil, err
@@ -130,14 +134,16 @@ func open(ctx context.Context, o Options, driverOf func(Backend) driver.Driver) 
 	return n, nil
 }
 
-// Run serves until ctx ends. Then it destroys all sandboxes, and commits their final samples if a
-// server answers within 10 seconds. It returns an error only if the first registration is refused.
+// Run serves until ctx ends. Then it saves the work of its runs, destroys all sandboxes, and commits
+// their final samples if a server answers within 10 seconds. It returns an error only if the first registration is refused.
 func (n *Node) Run(ctx context.Context) error {
 	defer n.lock.Close()
 	defer n.tasks.Wait()
 	attached, detach := context.WithCancel(context.WithoutCancel(ctx))
 	defer detach()
 	n.attached = attached
+	n.saving, n.stopSaving = context.WithCancel(attached)
+	defer n.stopSaving()
 	// The token must stay alive while the node waits for the cluster.
 	n.tasks.Go(func() { n.secrets.RenewToken(attached, n.Log) })
 	if err := n.register(ctx); err != nil || ctx.Err() != nil {
@@ -177,19 +183,30 @@ func (n *Node) drain(ctx context.Context) {
 	n.stopping = true
 	n.changed.notify()
 	n.mu.Unlock()
-	ctx, cancel := context.WithTimeout(ctx, drainTimeout)
-	defer cancel()
 
 	// The offer goes first, or the ledger would give the freed places to waiting sandboxes.
 	soon, cancelSoon := context.WithTimeout(ctx, drainTimeout/5)
 	defer cancelSoon()
 	_ = n.await(soon, func() bool { return n.offered.Capacity == 0 })
 	n.mu.Lock()
+	var runs []*runWork
 	for _, s := range n.sessions {
 		s.end(kind.EndNodeStopped, "the node is shutting down")
+		if s.work != nil {
+			runs = append(runs, s.work)
+		}
 	}
 	n.mu.Unlock()
+	defer time.AfterFunc(drainSaveTime, n.stopSaving).Stop()
+	for _, w := range runs {
+		select {
+		case <-w.ended:
+		case <-n.saving.Done():
+		}
+	}
 
+	ctx, cancel := context.WithTimeout(ctx, drainTimeout)
+	defer cancel()
 	drained := func() bool {
 		for _, s := range n.sessions {
 			if !isClosed(s.reported) {

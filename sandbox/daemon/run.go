@@ -3,9 +3,7 @@ package daemon
 import (
 	"context"
 	"crypto/rand"
-	"errors"
 	"slices"
-	"strings"
 
 	"google.golang.org/grpc/codes"
 
@@ -31,11 +29,8 @@ func (s runSandbox) Exec(ctx context.Context, c guest.Command) (int, error) {
 }
 
 func (s runSandbox) Exists(ctx context.Context, path string) (bool, error) {
-	_, err := s.instance.guest.Stat(ctx, path)
-	if e, ok := errors.AsType[*guest.Error](err); ok && (e.Reason == guest.NoFile || strings.HasSuffix(e.Message, "not a directory")) {
-		return false, nil
-	}
-	return err == nil, err
+	size, err := workSandbox{guest: s.instance.guest}.Size(ctx, path)
+	return err == nil && size >= 0, err
 }
 
 func (s runSandbox) HasFiles(ctx context.Context, path string) bool {
@@ -67,7 +62,7 @@ func (s *session) noteClone(c guest.Command) {
 	}
 }
 
-// endIdle ends a sandbox that nobody uses. A run first stops its program and saves its work.
+// endIdle ends a sandbox that nobody uses. A run first stops its program and delivers its work.
 func (s *session) endIdle() {
 	if s.delivery != nil {
 		for _, p := range s.processes.started() {
@@ -80,6 +75,13 @@ func (s *session) endIdle() {
 
 func (ps *processService) BeginRun(ctx context.Context, r *cretov1.BeginRunRequest) (*cretov1.BeginRunResponse, error) {
 	return inRun(ctx, ps.node, r.GetClaim(), func(s *session) (*cretov1.BeginRunResponse, error) { return s.delivery.Begin(r) })
+}
+
+func (ps *processService) WatchRun(ctx context.Context, r *cretov1.WatchRunRequest) (*cretov1.WatchRunResponse, error) {
+	return inRun(ctx, ps.node, r.GetClaim(), func(s *session) (*cretov1.WatchRunResponse, error) {
+		done, err := s.work.watch(r.GetDirectory())
+		return &cretov1.WatchRunResponse{Done: done}, err
+	})
 }
 
 func (ps *processService) FinishRun(ctx context.Context, r *cretov1.FinishRunRequest) (*cretov1.FinishRunResponse, error) {

@@ -77,6 +77,9 @@ func (s *session) takeSample(sequence uint64) *kind.SampleBody {
 		s.sampleSoon()
 	case end != nil:
 		message := cmp.Or(end.detail, s.lastExit())
+		if s.work != nil && s.work.unsaved.Load() {
+			message = runspec.Unsaved + "; " + message
+		}
 		if s.failure != "" {
 			message = s.failure + "; " + message
 		}

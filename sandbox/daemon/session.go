@@ -57,6 +57,7 @@ type session struct {
 	actionToken *secrets.Secret
 	actions     *runActions             // nil unless the sandbox is a run
 	delivery    *delivery.Run           // likewise
+	work        *runWork                // likewise
 	program     atomic.Pointer[process] // a run's last command before FinishRun
 	transfers   transfers
 	abandoned   sync.Once // ends a run whose person is about to lose their access
@@ -90,6 +91,7 @@ func (n *Node) newSession(ctx context.Context, a *kind.Assignment) (*session, co
 		s.delivery = delivery.New(s.alive, delivery.Config{
 			Claim: a.Claim, Template: a.Template, Agent: a.Agent, Sandbox: runSandbox{s}, Actions: s.actions.checker,
 		})
+		s.work = newRunWork(s)
 	}
 	ctx, s.unlist = context.WithCancel(ctx)
 	return s, ctx
@@ -142,6 +144,9 @@ func (s *session) run(ctx context.Context) {
 	time.AfterFunc(firstCommandWait, s.settle)
 	go func() {
 		s.supervise()
+		if s.work != nil {
+			s.work.saveAtEnd()
+		}
 		s.destroy()
 	}()
 	if s.meter != nil {

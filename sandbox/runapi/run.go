@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/registry"
 	"github.com/creto-systems/creto/oversight/approvalapi"
 	approvalkind "github.com/creto-systems/creto/oversight/kind"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -28,6 +29,8 @@ type Viewer struct {
 
 	// The agent role covers the runs of Agent. If Account is set, it covers only those at that account.
 	Agent, Account nhi.ID
+
+	Token *registry.Token // the caller's agent or service token, or nil
 
 	All      bool // a role permits reading every sandbox
 	Requests bool // a role permits reading every request

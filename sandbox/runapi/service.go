@@ -16,6 +16,7 @@ import (
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	"github.com/creto-systems/creto/sandbox"
 	"github.com/creto-systems/creto/sandbox/kind"
+	"github.com/creto-systems/creto/sandbox/workstore"
 )
 
 const (
@@ -31,6 +32,7 @@ type Service struct {
 	Approvals *approvalapi.Service
 	// Viewer returns the caller.
 	Viewer func(context.Context, *approvalapi.State) Viewer
+	Work   *workstore.Store
 	// Filter selects the runs of ListRuns. Only the console sets it.
 	Filter Filter
 }
@@ -99,7 +101,9 @@ func (r *reader) list(resp *cretov1.ListRunsResponse, filter Filter, from uint64
 // GetRun returns a run to those who can list it, and to the people whom one of its requests asks.
 func (s *Service) GetRun(ctx context.Context, req *cretov1.GetRunRequest) (*cretov1.GetRunResponse, error) {
 	resp := new(cretov1.GetRunResponse)
-	return resp, s.read(ctx, req.GetTenant(), func(r *reader) (err error) {
+	var work workstore.ID
+	var hasKey bool
+	err := s.read(ctx, req.GetTenant(), func(r *reader) (err error) {
 		run, ok := sandbox.Get(r.View, req.GetClaim())
 		if !ok || !isRun(run) {
 			return errNoRun(req.GetClaim())
@@ -111,11 +115,20 @@ func (s *Service) GetRun(ctx context.Context, req *cretov1.GetRunRequest) (*cret
 		resp.Read = r.Info
 		texts := involved || r.Requests
 		resp.Run, err = r.describe(run, texts, runScan)
-		if err == nil && texts {
+		if err != nil {
+			return err
+		}
+		if texts {
 			resp.Run.MergeWarning = r.mergeWarning(resp.Run, run)
 		}
-		return err
+		resp.Run.WorkReadable = r.mayReadWork(run)
+		work, hasKey = workID(r.View, run.Claim)
+		return nil
 	})
+	if err == nil && hasKey {
+		resp.Run.SavedWork = s.Work.Latest(ctx, work)
+	}
+	return resp, err
 }
 
 // StopRun stops a run and waits for its end.

@@ -22,6 +22,9 @@ var FailureTexts = map[string]string{
 	Undelivered: "some of the run's work was not delivered",
 }
 
+// Unsaved is in a node's message if it could not save the work at the run's end.
+const Unsaved = "the run's last work could not be saved"
+
 const exited = "the last command exited with code "
 
 // ExitMessage ends a node's message at the end of a run whose last command has exited.

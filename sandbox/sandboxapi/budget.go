@@ -11,9 +11,11 @@ import (
 
 	"github.com/creto-systems/creto/billing"
 	"github.com/creto-systems/creto/ledger/verify"
+	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	"github.com/creto-systems/creto/sandbox"
 	"github.com/creto-systems/creto/sandbox/kind"
+	"github.com/creto-systems/creto/sandbox/runapi"
 )
 
 // checkBudget refuses a budget before a sandbox is started in vain. The ledger enforces the same rules.
@@ -49,8 +51,12 @@ func (c *caller) checkBudget(st *state, body *kind.CreateBody, asked kind.Amount
 // create commits sandbox.create, and then the budget that the caller asked for. Nobody gets the
 // sandbox's ID before both are in the log, and the ledger takes no budget after a model call.
 func (c *caller) create(ctx context.Context, key string, body *kind.CreateBody, budget kind.Amount) (*cretov1.Result, error) {
+	var addenda []nhi.Addendum
+	if kind.IsRun(body.Secrets) {
+		addenda = append(addenda, runapi.NewWorkKey())
+	}
 	// The budget is part of the request that an idempotency key stands for.
-	r, err := c.submitWithIntent(ctx, kind.Create, key, body.Encode, string(budget))
+	r, err := c.submitWithIntent(ctx, kind.Create, key, body.Encode, string(budget), addenda...)
 	if err != nil || budget == "" {
 		return r, err
 	}

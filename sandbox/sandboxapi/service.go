@@ -18,6 +18,7 @@ import (
 	"github.com/creto-systems/creto/oversight/approvalapi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	"github.com/creto-systems/creto/sandbox"
+	"github.com/creto-systems/creto/sandbox/workstore"
 )
 
 const (
@@ -39,6 +40,8 @@ type Config struct {
 	RevocationIsNear func(v ledger.View, chain *registry.Chain, now int64) bool
 	// Now returns Unix nanoseconds.
 	Now func() int64
+	// Work keeps the saved work of runs.
+	Work *workstore.Store
 }
 
 // Service implements the gRPC services for long-lived sandboxes and for their nodes. All
@@ -112,13 +115,14 @@ func (c *caller) submit(ctx context.Context, kind, key string, encode func() ([]
 }
 
 // submitWithIntent is submit for a request that has more than the event's body.
-func (c *caller) submitWithIntent(ctx context.Context, kind, key string, encode func() ([]byte, error), more string) (*cretov1.Result, error) {
+func (c *caller) submitWithIntent(ctx context.Context, kind, key string, encode func() ([]byte, error), more string, addenda ...nhi.Addendum) (*cretov1.Result, error) {
 	body, err := encode()
 	if err != nil {
 		return nil, invalid(err)
 	}
 	r, err := c.cfg.Approvals.SubmitForToken(ctx, c.tenant, c.token, approvalapi.Event{
 		Key: kind + "\x00" + cmp.Or(key, rand.Text()), Kind: kind, Body: body, Intent: sha256.Sum256(slices.Concat(body, []byte(more))),
+		Addenda: addenda,
 	})
 	if err != nil {
 		return nil, err

@@ -3,7 +3,9 @@ package savedwork
 import (
 	"context"
 	"crypto/rand"
+	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"path"
 	"slices"
@@ -12,25 +14,41 @@ import (
 	"time"
 )
 
-// A repository is the clone, or one of the submodules and other repositories inside it.
+// A repository is the one in the working directory, or a submodule or another repository inside it.
 type repository struct {
 	dir      string
+	gitDir   string
+	env      map[string]string // makes git write new objects to a temporary directory
 	tips     map[string]string // objects, by their name in the bundle
 	linked   string            // the commit to which the outer repository refers, or ""
-	isClone  bool
+	isMain   bool
 	isGitDir bool // it has no checkout
 }
 
-// findTips adds a repository's refs, stashes and uncommitted changes to its tips. It returns the
-// repositories inside it.
-func (s *saver) findTips(ctx context.Context, r *repository) (inner []*repository, err error) {
-	refs, err := s.git(ctx, Command{Dir: r.dir}, "for-each-ref", "--format=%(objectname) %(refname)")
+// with returns a command in the repository.
+func (r *repository) with(stdin io.Reader) Command {
+	return Command{Dir: r.dir, Env: r.env, Stdin: stdin}
+}
+
+// findTips adds the refs, stashes and uncommitted changes of the nth repository to its tips. It returns
+// the repositories inside it.
+func (s *saver) findTips(ctx context.Context, r *repository, nth int) (inner []*repository, err error) {
+	if r.gitDir, err = s.git(ctx, r.with(nil), "rev-parse", "--git-common-dir"); err != nil {
+		return nil, err
+	} else if !path.IsAbs(r.gitDir) {
+		r.gitDir = path.Join(r.dir, r.gitDir)
+	}
+	// Otherwise each save would leave its copies of the changed files on the sandbox's disk.
+	if objects := fmt.Sprint(s.temporary, "/", nth); s.Sandbox.MakeDir(ctx, objects) == nil {
+		r.env = map[string]string{"GIT_OBJECT_DIRECTORY": objects, "GIT_ALTERNATE_OBJECT_DIRECTORIES": strconv.Quote(r.gitDir + "/objects")}
+	}
+	refs, err := s.git(ctx, r.with(nil), "for-each-ref", "--format=%(objectname) %(refname)")
 	if err != nil {
 		return nil, err
 	}
 	for line := range strings.Lines(refs) {
 		id, ref, _ := strings.Cut(strings.TrimSpace(line), " ")
-		if !strings.HasPrefix(ref, "refs/remotes/") && !strings.HasPrefix(ref, prefix) {
+		if !strings.HasPrefix(ref, "refs/remotes/") {
 			r.tips[strings.Replace(strings.TrimPrefix(ref, "refs/"), "heads/", "branches/", 1)] = id
 		}
 	}
@@ -43,12 +61,12 @@ func (s *saver) findTips(ctx context.Context, r *repository) (inner []*repositor
 		if i > 0 {
 			name += fmt.Sprint("-worktree-", i)
 		}
-		commit, nested, failure := s.snapshot(ctx, dir)
-		if s.report(failure); commit != "" {
+		commit, nested, failure := s.snapshot(ctx, r, dir)
+		if commit != "" {
 			r.tips[name] = commit
 		}
-		linked, failure := s.submodules(ctx, dir)
-		s.report(failure)
+		linked, unlisted := s.submodules(ctx, dir)
+		err = errors.Join(err, failure, unlisted)
 		inner = slices.Concat(inner, linked, slices.DeleteFunc(nested, func(r *repository) bool { return slices.Contains(worktrees, r.dir) }))
 	}
 	return inner, err
@@ -70,11 +88,12 @@ func (s *saver) worktrees(ctx context.Context, dir string) (dirs []string, _ err
 
 // snapshot commits the changes in a checkout without touching it. It returns "" if there are none, and
 // also the untracked repositories there.
-func (s *saver) snapshot(ctx context.Context, dir string) (commit string, nested []*repository, _ error) {
+func (s *saver) snapshot(ctx context.Context, r *repository, dir string) (commit string, nested []*repository, _ error) {
 	status, err := s.git(ctx, Command{Dir: dir}, "status", "--porcelain=v2", "--branch", "-z", "--untracked-files=all", "--no-renames", "--ignore-submodules=all")
 	// How many fields come before the path, for each type of entry.
 	fields := map[byte]int{'?': 1, '1': 8, 'u': 10}
-	var head, paths string
+	var head string
+	var paths []string
 	for _, entry := range splitAtNUL(status) {
 		n := fields[entry[0]]
 		switch parts := strings.SplitN(entry, " ", n+1); {
@@ -83,28 +102,39 @@ func (s *saver) snapshot(ctx context.Context, dir string) (commit string, nested
 		case n == 0 || len(parts) <= n:
 		case strings.HasSuffix(entry, "/"):
 			nested = append(nested, &repository{dir: path.Join(dir, parts[n])})
+		case entry[0] == '?' && dir == s.Dir && s.uploads[parts[n]]:
 		default:
-			paths += parts[n] + "\x00"
+			paths = append(paths, parts[n])
 		}
 	}
-	if dir == s.dir && s.uploads != nil {
-		changed, err := s.git(ctx, Command{Dir: dir, Env: s.uploads}, "ls-files", "--modified", "-z")
-		s.report(err)
-		paths += changed
+	if err == nil && dir == s.Dir && s.uploads != nil {
+		var changed string
+		changed, err = s.git(ctx, Command{Dir: dir, Env: s.uploadsIndex()}, "ls-files", "--modified", "-z")
+		paths = append(paths, splitAtNUL(changed)...)
 	}
-	if paths == "" {
+	sizes := make(map[string]int64)
+	for _, name := range paths {
+		sizes[name] = s.size(ctx, path.Join(dir, name))
+	}
+	if paths = s.fitting(dir, sizes); len(paths) == 0 {
 		return "", nested, err
 	}
-	if commit, err = s.commitFiles(ctx, dir, head, paths); err != nil { // as on a full disk
-		err = s.copyFiles(ctx, dir, splitAtNUL(paths))
+	commit, failure := s.commitFiles(ctx, Command{Dir: dir, Env: r.env}, head, paths)
+	if failure != nil { // as on a full disk
+		s.planCopies(dir, paths, sizes)
 	}
 	return commit, nested, err
 }
 
-// commitFiles returns a commit on top of head, with some paths as they are in a checkout.
-func (s *saver) commitFiles(ctx context.Context, dir, head, paths string) (commit string, _ error) {
-	in := Command{Dir: dir}
-	in.Env = map[string]string{"GIT_INDEX_FILE": path.Join(s.scratch, ".creto-index-"+rand.Text())}
+// commitFiles returns a commit on top of head, with some paths as they are in a checkout. The same
+// files give the same commit.
+func (s *saver) commitFiles(ctx context.Context, in Command, head string, paths []string) (commit string, _ error) {
+	env := map[string]string{"GIT_INDEX_FILE": path.Join(s.temporary, rand.Text())}
+	for _, role := range []string{"GIT_AUTHOR_", "GIT_COMMITTER_"} {
+		env[role+"NAME"], env[role+"EMAIL"], env[role+"DATE"] = "Creto agent", "agent@creto.invalid", fmt.Sprintf("@%d +0000", s.started.Unix())
+	}
+	maps.Copy(env, in.Env)
+	in.Env = env
 	args := []string{"commit-tree", "--no-gpg-sign", "-m", "Uncommitted changes"}
 	if head != "" {
 		args = append(args, "-p", head)
@@ -112,7 +142,8 @@ func (s *saver) commitFiles(ctx context.Context, dir, head, paths string) (commi
 			return "", err
 		}
 	}
-	if _, err := s.git(ctx, Command{Dir: dir, Env: in.Env, Stdin: strings.NewReader(paths)}, "update-index", "--add", "--remove", "--replace", "-z", "--stdin"); err != nil {
+	update := Command{Dir: in.Dir, Env: env, Stdin: joinWithNUL(paths)}
+	if _, err := s.git(ctx, update, "update-index", "--add", "--remove", "--replace", "-z", "--stdin"); err != nil {
 		return "", err
 	}
 	tree, err := s.git(ctx, in, "write-tree")
@@ -176,10 +207,10 @@ func (s *saver) missing(ctx context.Context, r *repository, known []string) (his
 	}
 	revisions = slices.DeleteFunc(revisions, func(text string) bool { return !objectID.MatchString(strings.TrimPrefix(text, "^")) })
 	remotes := "--remotes"
-	if r.isClone { // the agent can add others, such as a directory
+	if r.isMain { // the agent can add others, such as a directory
 		remotes = "--remotes=origin"
 	}
-	list, err := s.git(ctx, Command{Dir: r.dir, Stdin: lines(revisions)},
+	list, err := s.git(ctx, r.with(lines(revisions)),
 		"rev-list", "--timestamp", "--parents", "--ignore-missing", "--stdin", "--all", "--reflog", "--not", remotes, "--")
 	h := history{map[string][]string{}, map[string]int64{}}
 	for line := range strings.Lines(list) {
@@ -206,12 +237,4 @@ func (s *saver) fetchedCommits(ctx context.Context, r *repository, h history) (o
 		return nil
 	}
 	return old
-}
-
-// onHost returns the objects that the host's refs name now. Without an answer, more is saved.
-func (s *saver) onHost(ctx context.Context) (ids []string) {
-	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
-	defer cancel()
-	refs, _ := s.git(ctx, Command{Dir: s.dir}, "ls-remote", "--heads", "--tags", "--", s.url)
-	return slices.DeleteFunc(strings.Fields(refs), func(text string) bool { return !objectID.MatchString(text) })
 }

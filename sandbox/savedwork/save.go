@@ -1,249 +1,226 @@
 package savedwork
 
 import (
+	"archive/zip"
+	"cmp"
 	"context"
+	"crypto/rand"
+	"crypto/sha256"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
-	"maps"
-	"os"
+	"io/fs"
 	"path"
-	"path/filepath"
 	"slices"
-	"strings"
-
-	"github.com/creto-systems/creto/internal/lazy/regexp"
 )
 
-const (
-	// MaxSize limits all the files of a run together.
-	MaxSize = 1 << 30
-	// MainBundle is the file for the run's own repository.
-	MainBundle = "work.bundle"
-	// Refspec names all the refs of a bundle.
-	Refspec = prefix + "*"
+// An Upload takes one save.
+type Upload interface {
+	io.Writer
+	// Commit makes it replace the earlier save. Without any data, it says that there is no work.
+	Commit(incomplete bool) error
+}
 
-	prefix          = "refs/saved/"
-	maxRepositories = 200
-)
-
-// lfsPointer matches the line of a diff that adds a file in Git LFS.
-var lfsPointer = regexp.MustCompile(`^\++oid sha256:([0-9a-f]{64})\n?$`)
-
-// Options say where to save, and what the run has done.
+// Options say what the run has done, and where to save.
 type Options struct {
-	// MakeDir creates the directory for the files. It is called only if there are any.
-	MakeDir func() (string, error)
-	// Incomplete is set if delivery has failed. Commits on the host can then lack their files in Git
-	// LFS, so a clone with such files has all of the run's commits saved.
-	Incomplete bool
+	// Pushed has the commits that have reached the git host.
+	Pushed []string
+	// Delivered is set if delivery has succeeded. Otherwise those commits can lack their files in Git
+	// LFS, so a clone with such files has them saved too.
+	Delivered bool
+	// Always saves also if nothing has changed since the last save.
+	Always bool
+	// Open starts an upload. One that is not committed is dropped.
+	Open func() Upload
 }
 
-// Saved describes the files.
-type Saved struct {
-	Dir        string // empty if the host has everything
-	Bundles    []Bundle
-	LFSObjects int // below lfs/objects
-	Files      int // below files: uncommitted ones that git could not store, by their path in the sandbox
-}
-
-// A Bundle has the work in one repository.
-type Bundle struct {
-	File, Repository string   // its name in Dir, and the directory in the sandbox
-	Refs             []string // without their prefix
-}
-
+// A saver is the state of one attempt to save.
 type saver struct {
-	*Clone
-	Saved
-	makeDir    func() (string, error)
-	incomplete bool
-	room       int64
-	problems   []error
+	*Workspace
+	Options
+	Manifest
+	temporary string // a directory, which is removed at the end
+	room      int64  // for files outside commits
+
+	packs     []*pack
+	downloads []download
+	archived  map[string]file // the files to take from an archive of the directory
+	uncertain bool            // a change to what is saved need not change its digest
 }
 
-// Save copies all commits, stashes and uncommitted changes that the host lacks. It leaves out ignored
-// files. After a failure it goes on, so the result lists what it has saved all the same.
-func (c *Clone) Save(ctx context.Context, o Options) (Saved, error) {
-	s := &saver{Clone: c, makeDir: o.MakeDir, incomplete: o.Incomplete, room: MaxSize}
-	queue := []*repository{{dir: c.dir, isClone: true}}
-	for i := 0; i < len(queue) && ctx.Err() == nil; i++ {
-		if i == maxRepositories {
-			s.report(fmt.Errorf("the run has more than %d nested repositories, and the rest is not checked", maxRepositories))
-			break
+// A download is a file that is copied from the sandbox.
+type download struct{ name, source string }
+
+// Save uploads the commits, stashes and uncommitted changes that the git host lacks. It leaves out
+// ignored files. Where git cannot help, it saves the changed files. An error means that the earlier
+// save still stands.
+func (w *Workspace) Save(ctx context.Context, o Options) error {
+	s := w.newSaver(o)
+	defer w.Sandbox.RemoveAll(ctx, s.temporary) // the sandbox can be gone
+	if !w.isRepository || !s.planRepositories(ctx) {
+		s.planDirectory(ctx)
+	}
+	err := errTooLarge
+	if planned := s.digest(); s.isEmpty() || planned != w.tooLarge {
+		if err = s.upload(ctx); errors.Is(err, errTooLarge) {
+			w.tooLarge = planned
 		}
-		r := queue[i]
-		r.tips = make(map[string]string)
-		inner, err := s.findTips(ctx, r)
-		s.report(err)
-		s.report(s.save(ctx, r))
-		queue = append(queue, inner...)
 	}
-	if s.Dir != "" && len(s.Bundles)+s.Files == 0 {
-		s.report(os.RemoveAll(s.Dir))
-		s.Dir = ""
-	}
-	return s.Saved, errors.Join(append(s.problems, ctx.Err())...)
-}
-
-func (s *saver) report(err error) {
-	if err != nil && !slices.ContainsFunc(s.problems, func(e error) bool { return e.Error() == err.Error() }) {
-		s.problems = append(s.problems, err)
-	}
-}
-
-func (s *saver) exists(ctx context.Context, path string) bool {
-	exists, err := s.sandbox.Exists(ctx, path)
-	s.report(err)
-	return exists
-}
-
-// save writes a repository's bundle, if the host lacks any of its commits or tags.
-func (s *saver) save(ctx context.Context, r *repository) error {
-	var known []string
-	if r.isClone {
-		known = s.fetched
-	}
-	h, err := s.missing(ctx, r, known)
-	if err != nil || len(h.parents) == 0 && len(s.newTags(r, known)) == 0 {
+	if !errors.Is(err, errTooLarge) && !errors.Is(err, errNoBundle) {
 		return err
 	}
-	var more []string
-	if !r.isClone {
-		more = s.fetchedCommits(ctx, r, h)
-	} else if !s.incomplete || !s.exists(ctx, r.dir+"/.git/lfs/objects") {
-		more = s.onHost(ctx)
+	files := w.newSaver(o)
+	if errors.Is(err, errTooLarge) {
+		err = fmt.Errorf("the work exceeds %d MiB", w.limit>>20)
 	}
-	if known = slices.Concat(known, more); len(more) > 0 {
-		if h, err = s.missing(ctx, r, known); err != nil {
-			return err
-		}
-	}
-	tags := s.newTags(r, known)
-	maps.DeleteFunc(r.tips, func(name, id string) bool { return !h.has(id) && !slices.Contains(tags, name) })
-	named := slices.Collect(maps.Values(r.tips))
-	for _, commit := range h.ends() {
-		if !slices.Contains(named, commit) {
-			r.tips[fmt.Sprintf("commits/%.12s", commit)] = commit
-		}
-	}
-	if len(r.tips) == 0 {
-		return nil
-	}
-	return s.writeBundle(ctx, r, h)
+	files.report(fmt.Errorf("only the files of the working directory are saved, because %w", err))
+	files.planDirectory(ctx)
+	return files.upload(ctx)
 }
 
-// newTags returns the tags that the run has made in its clone.
-func (s *saver) newTags(r *repository, known []string) (names []string) {
-	for name, id := range r.tips {
-		if r.isClone && strings.HasPrefix(name, "tags/") && !slices.Contains(known, id) {
-			names = append(names, name)
+func (w *Workspace) newSaver(o Options) *saver {
+	return &saver{Workspace: w, Options: o, room: w.limit / 2, temporary: path.Join(w.Scratch, ".creto-save-"+rand.Text())}
+}
+
+// report notes something that is left out. It ignores nil.
+func (s *saver) report(err error) {
+	const maxProblems = 100
+	if err != nil && len(s.Problems) < maxProblems && !slices.Contains(s.Problems, err.Error()) {
+		s.Problems = append(s.Problems, err.Error())
+	}
+}
+
+// size returns -1 for a file that is missing, or that cannot be checked.
+func (s *saver) size(ctx context.Context, path string) int64 {
+	size, err := s.Sandbox.Size(ctx, path)
+	if s.report(err); err != nil {
+		return -1
+	}
+	return size
+}
+
+func (s *saver) exists(ctx context.Context, path string) bool { return s.size(ctx, path) >= 0 }
+
+// fitting returns the files below dir for which there is room, and reports the others. Small ones go
+// first, because large ones are rarely written by hand.
+func (s *saver) fitting(dir string, sizes map[string]int64) (names []string) {
+	const overhead = 256 // of an entry, apart from its name
+	for name := range sizes {
+		names = append(names, name)
+	}
+	slices.SortFunc(names, func(a, b string) int { return cmp.Or(cmp.Compare(sizes[a], sizes[b]), cmp.Compare(a, b)) })
+	for i, name := range names {
+		need := min(max(sizes[name], 0), s.limit) + 2*int64(len(name)) + overhead
+		if need > s.room {
+			s.report(fmt.Errorf("files beyond the limit of %d MiB are left out: %d, of which the largest is %s",
+				s.limit/2>>20, len(names)-i, path.Join(dir, names[len(names)-1])))
+			return names[:i]
 		}
+		s.room -= need
 	}
 	return names
 }
 
-func (s *saver) writeBundle(ctx context.Context, r *repository, h history) error {
-	b := Bundle{File: MainBundle, Repository: r.dir, Refs: slices.Sorted(maps.Keys(r.tips))}
-	if !r.isClone {
-		b.File = fmt.Sprintf("nested-%d.bundle", len(s.Bundles)+1)
+func (s *saver) isEmpty() bool {
+	return len(s.packs)+len(s.downloads)+len(s.archived)+len(s.Deleted) == 0
+}
+
+// digest identifies what is to be saved. It is zero for nothing.
+func (s *saver) digest() (d digest) {
+	if s.isEmpty() {
+		return d
 	}
-	var updates []string
-	for _, name := range b.Refs {
-		updates = append(updates, "update "+prefix+name+" "+r.tips[name])
+	h := sha256.New()
+	fmt.Fprintln(h, s.Manifest, s.downloads, s.archived)
+	for _, p := range s.packs {
+		fmt.Fprintln(h, p.tips, p.excluded)
 	}
-	_ = s.sandbox.Remove(ctx, s.reserve()) // it is gone after the first bundle
-	if _, err := s.git(ctx, Command{Dir: r.dir, Stdin: lines(updates)}, "update-ref", "--stdin"); err != nil {
-		return err
+	if s.uncertain {
+		fmt.Fprintln(h, rand.Text())
 	}
-	revisions := append([]string{"--glob=" + Refspec, "--not"}, h.boundary()...)
-	content := revisions
-	if r.isClone { // the bundle must not need another branch, which the host can delete
-		content = []string{"--glob=" + Refspec, "--ignore-missing", "--not", "refs/remotes/origin/HEAD"}
-	}
-	err := s.create(b.File, func(w io.Writer) error {
-		_, err := s.git(ctx, Command{Dir: r.dir, Stdout: w}, append([]string{"bundle", "create", "-"}, content...)...)
-		return err
-	})
-	if err != nil && strings.Contains(err.Error(), "empty bundle") { // only lightweight tags of the host's commits
+	return digest(h.Sum(nil))
+}
+
+// upload sends what is planned, unless that was sent last.
+func (s *saver) upload(ctx context.Context) error {
+	planned := s.digest()
+	switch {
+	case s.isEmpty() && len(s.Problems) > 0:
+		return errors.New(s.Problems[0])
+	case planned == s.saved && (!s.Always || s.isEmpty()):
 		return nil
-	} else if err != nil {
-		return err
 	}
-	s.Bundles = append(s.Bundles, b)
-	return s.saveLFS(ctx, r, revisions)
-}
-
-// saveLFS copies the objects in Git LFS that some commits add.
-func (s *saver) saveLFS(ctx context.Context, r *repository, revisions []string) error {
-	gitDir, err := s.git(ctx, Command{Dir: r.dir}, "rev-parse", "--git-common-dir")
-	if !path.IsAbs(gitDir) {
-		gitDir = path.Join(r.dir, gitDir)
-	}
-	if err != nil || !s.exists(ctx, gitDir+"/lfs/objects") {
-		return err
-	}
-	log := []string{"log", "--format=", "--patch", "--cc", "--root", "--no-ext-diff", "--no-textconv", "--no-color", "--text", "-G^oid sha256:"}
-	diffs, err := s.git(ctx, Command{Dir: r.dir}, slices.Concat(log, revisions, []string{"--"})...)
-	for line := range strings.Lines(diffs) {
-		match := lfsPointer.FindStringSubmatch(line)
-		if match == nil {
-			continue
-		}
-		id := match[1]
-		name := path.Join("lfs/objects", id[:2], id[2:4], id)
-		if _, absent := os.Stat(filepath.Join(s.Dir, name)); absent == nil || !s.exists(ctx, path.Join(gitDir, name)) {
-			continue // it is saved already, or somebody else's
-		}
-		if err := s.create(name, func(w io.Writer) error { return s.sandbox.Download(ctx, path.Join(gitDir, name), w) }); err != nil {
-			return err
-		}
-		s.LFSObjects++
-	}
-	return err
-}
-
-// copyFiles saves files of a checkout without writing to the sandbox. It leaves out deletions.
-func (s *saver) copyFiles(ctx context.Context, dir string, names []string) (failures error) {
-	for _, name := range names {
-		source := path.Join("/", dir, name)
-		local, err := filepath.Localize("files" + source)
-		if err == nil && !s.exists(ctx, source) {
-			continue
-		} else if err == nil {
-			err = s.create(local, func(w io.Writer) error { return s.sandbox.Download(ctx, source, w) })
-		}
-		if err == nil {
-			s.Files++
-		} else if failures == nil {
-			failures = fmt.Errorf("copy %s: %w", source, err)
-		}
-	}
-	return failures
-}
-
-// create writes a file that only its owner can read, or else removes it.
-func (s *saver) create(name string, write func(io.Writer) error) (err error) {
-	if s.Dir == "" {
-		if s.Dir, err = s.makeDir(); err != nil {
+	u := s.Open()
+	if !s.isEmpty() {
+		if err := s.write(ctx, u); err != nil {
 			return err
 		}
 	}
-	name = filepath.Join(s.Dir, filepath.FromSlash(name))
-	if err := os.MkdirAll(filepath.Dir(name), 0o700); err != nil {
+	// What a dying sandbox has given must not replace a good save.
+	if _, err := s.Sandbox.Size(ctx, s.Dir); err != nil {
 		return err
 	}
-	f, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
-	if err != nil {
+	s.saved = digest{1} // a commit that fails can have reached a server
+	if err := u.Commit(len(s.Problems) > 0); err != nil {
 		return err
 	}
-	w := &limitedWriter{w: f, left: s.room}
-	if err = errors.Join(write(w), f.Sync(), f.Close()); w.left < 0 {
-		err = fmt.Errorf("%s would take the saved work beyond %d GiB", filepath.Base(name), MaxSize>>30)
-	}
-	if err != nil {
-		return errors.Join(err, os.Remove(name))
-	}
-	s.room = w.left
+	s.saved = planned
 	return nil
+}
+
+// write returns an error if the file is not usable, and otherwise reports what it lacks.
+func (s *saver) write(ctx context.Context, w io.Writer) error {
+	ctx, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
+	z := zip.NewWriter(stoppingWriter{&limitedWriter{w: w, left: s.limit}, stop})
+	for _, p := range s.packs {
+		switch err := s.writeBundle(ctx, z, p); {
+		case err == nil:
+			s.Bundles = append(s.Bundles, p.Bundle)
+		case p.isMain && ctx.Err() == nil:
+			return fmt.Errorf("%w: %v", errNoBundle, err)
+		default:
+			s.report(err)
+		}
+	}
+	for _, d := range s.downloads {
+		entry, err := s.create(z, d.name, 0o644, zip.Deflate)
+		if err == nil {
+			err = s.Sandbox.Download(ctx, d.source, &limitedWriter{w: entry, left: s.limit})
+		}
+		if err != nil {
+			s.report(fmt.Errorf("copy %s: %w", d.source, err))
+		}
+	}
+	if len(s.archived) > 0 {
+		s.report(s.writeArchived(ctx, z))
+	}
+	entry, err := s.create(z, ManifestFile, 0o644, zip.Deflate)
+	if err == nil {
+		encoder := json.NewEncoder(entry)
+		encoder.SetIndent("", "  ")
+		err = errors.Join(encoder.Encode(s.Manifest), z.Close())
+	}
+	return cmp.Or(context.Cause(ctx), err)
+}
+
+func (s *saver) create(z *zip.Writer, name string, mode fs.FileMode, method uint16) (io.Writer, error) {
+	h := &zip.FileHeader{Name: name, Method: method, Modified: s.started}
+	h.SetMode(mode)
+	return z.CreateHeader(h)
+}
+
+// A stoppingWriter ends a save at its first failure, which the sandbox would ignore.
+type stoppingWriter struct {
+	io.Writer
+	stop context.CancelCauseFunc
+}
+
+func (w stoppingWriter) Write(p []byte) (int, error) {
+	n, err := w.Writer.Write(p)
+	if err != nil {
+		w.stop(err)
+	}
+	return n, err
 }

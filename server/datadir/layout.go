@@ -28,6 +28,7 @@ const (
 	StateDir       = "state"
 	LocalDir       = "local"
 	RollupsDir     = "local/rollups"
+	RunWorkDir     = "local/work"
 	BookFile       = "local/addresses.json"
 	AlertsFile     = "local/alerts.pb"
 	DiskGrowthFile = "local/disk-growth.json"

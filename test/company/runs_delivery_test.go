@@ -183,11 +183,7 @@ func refuseWork(t *testing.T, s *shop, ada *shell) {
 	r := ada.try(t, inShop("Sign nothing", "unsigned.creto-run", "--pull-request")...)
 	wantText(t, r.String(), "(exit code 8)", "unverified commit")
 	s.Call(gitea.Admin, "DELETE "+shopAPI+"/branch_protections/"+url.PathEscape("agent/**"), nil, nil)
-	script := strings.Join([]string{
-		"git clone -q " + shopURL + " . && git lfs install --local", find(t, r.stderr, `(git fetch .*)`), find(t, r.stderr, `(cp -R .*)`),
-		"git checkout -q $(git for-each-ref --format='%(refname)' 'refs/remotes/run-*/uncommitted') && cat status notes logo.bin",
-	}, "\n")
-	wantText(t, s.Shell(script), "unsigned\ndraft\nlogo-2")
+	wantText(t, s.restore(t, ada, find(t, r.stderr, `creto sandbox fetch (\d+)`), "cat status notes logo.bin"), "unsigned\ndraft\nlogo-2")
 }
 
 // deliverWork follows an issue to a reviewed pull request, and then runs that would lose their work.

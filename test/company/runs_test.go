@@ -70,6 +70,9 @@ var tasks = map[string][]string{
 	"Rebase on main":    {"git rebase -X theirs origin/main"},
 	"Polish forever":    slices.Repeat([]string{"echo shine >>polish"}, 100),
 	"Ship to main":      {pushAndGiveUp},
+	"Tag the fix":       {"git tag v1 && git push origin v1", leaveWork},
+	"Work without end":  append([]string{leaveWork}, slices.Repeat([]string{"until false; do sleep 1; done"}, 10)...),
+	"Edit the report":   {"echo revised >report && rm outline && mkdir charts && echo bars >charts/sales"},
 	"Work all day": append([]string{"echo draft >notes && git add notes && git push origin HEAD:refs/heads/agent/all-day"},
 		slices.Repeat([]string{"until false; do sleep 1; done"}, 10)...),
 }

@@ -3816,11 +3816,143 @@ func (x *DisputeResponse) GetIndex() uint64 {
 	return 0
 }
 
+type ReadWorkCopyRequest struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Tenant []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Claim  uint64                 `protobuf:"varint,2,opt,name=claim,proto3" json:"claim,omitempty"`
+	// The digest of the addendum with the run's key.
+	KeyId []byte `protobuf:"bytes,3,opt,name=key_id,json=keyId,proto3" json:"key_id,omitempty"`
+	// The response has the part only if the copy is of this save.
+	Sequence      uint64 `protobuf:"varint,4,opt,name=sequence,proto3" json:"sequence,omitempty"`
+	Part          uint32 `protobuf:"varint,5,opt,name=part,proto3" json:"part,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReadWorkCopyRequest) Reset() {
+	*x = ReadWorkCopyRequest{}
+	mi := &file_creto_v1_cluster_proto_msgTypes[49]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReadWorkCopyRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReadWorkCopyRequest) ProtoMessage() {}
+
+func (x *ReadWorkCopyRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_cluster_proto_msgTypes[49]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReadWorkCopyRequest.ProtoReflect.Descriptor instead.
+func (*ReadWorkCopyRequest) Descriptor() ([]byte, []int) {
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{49}
+}
+
+func (x *ReadWorkCopyRequest) GetTenant() []byte {
+	if x != nil {
+		return x.Tenant
+	}
+	return nil
+}
+
+func (x *ReadWorkCopyRequest) GetClaim() uint64 {
+	if x != nil {
+		return x.Claim
+	}
+	return 0
+}
+
+func (x *ReadWorkCopyRequest) GetKeyId() []byte {
+	if x != nil {
+		return x.KeyId
+	}
+	return nil
+}
+
+func (x *ReadWorkCopyRequest) GetSequence() uint64 {
+	if x != nil {
+		return x.Sequence
+	}
+	return 0
+}
+
+func (x *ReadWorkCopyRequest) GetPart() uint32 {
+	if x != nil {
+		return x.Part
+	}
+	return 0
+}
+
+type ReadWorkCopyResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Absent if the node has no copy.
+	Work *SavedWork `protobuf:"bytes,1,opt,name=work,proto3" json:"work,omitempty"`
+	// The encrypted part.
+	Sealed        []byte `protobuf:"bytes,2,opt,name=sealed,proto3" json:"sealed,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReadWorkCopyResponse) Reset() {
+	*x = ReadWorkCopyResponse{}
+	mi := &file_creto_v1_cluster_proto_msgTypes[50]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReadWorkCopyResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReadWorkCopyResponse) ProtoMessage() {}
+
+func (x *ReadWorkCopyResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_cluster_proto_msgTypes[50]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReadWorkCopyResponse.ProtoReflect.Descriptor instead.
+func (*ReadWorkCopyResponse) Descriptor() ([]byte, []int) {
+	return file_creto_v1_cluster_proto_rawDescGZIP(), []int{50}
+}
+
+func (x *ReadWorkCopyResponse) GetWork() *SavedWork {
+	if x != nil {
+		return x.Work
+	}
+	return nil
+}
+
+func (x *ReadWorkCopyResponse) GetSealed() []byte {
+	if x != nil {
+		return x.Sealed
+	}
+	return nil
+}
+
 var File_creto_v1_cluster_proto protoreflect.FileDescriptor
 
 const file_creto_v1_cluster_proto_rawDesc = "" +
 	"\n" +
-	"\x16creto/v1/cluster.proto\x12\bcreto.v1\x1a\x1bbuf/validate/validate.proto\x1a\x15creto/v1/common.proto\x1a\x14creto/v1/event.proto\"\x0f\n" +
+	"\x16creto/v1/cluster.proto\x12\bcreto.v1\x1a\x1bbuf/validate/validate.proto\x1a\x15creto/v1/common.proto\x1a\x14creto/v1/event.proto\x1a\x12creto/v1/run.proto\"\x0f\n" +
 	"\rStatusRequest\"\xe7\x02\n" +
 	"\x06Member\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x1b\n" +
@@ -4160,7 +4292,16 @@ const file_creto_v1_cluster_proto_rawDesc = "" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\";\n" +
 	"\x0fDisputeResponse\x12\x12\n" +
 	"\x04void\x18\x01 \x01(\bR\x04void\x12\x14\n" +
-	"\x05index\x18\x02 \x01(\x04R\x05index2\xeb\x03\n" +
+	"\x05index\x18\x02 \x01(\x04R\x05index\"\x9c\x01\n" +
+	"\x13ReadWorkCopyRequest\x12\x1f\n" +
+	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12\x14\n" +
+	"\x05claim\x18\x02 \x01(\x04R\x05claim\x12\x1e\n" +
+	"\x06key_id\x18\x03 \x01(\fB\a\xbaH\x04z\x02h R\x05keyId\x12\x1a\n" +
+	"\bsequence\x18\x04 \x01(\x04R\bsequence\x12\x12\n" +
+	"\x04part\x18\x05 \x01(\rR\x04part\"W\n" +
+	"\x14ReadWorkCopyResponse\x12'\n" +
+	"\x04work\x18\x01 \x01(\v2\x13.creto.v1.SavedWorkR\x04work\x12\x16\n" +
+	"\x06sealed\x18\x02 \x01(\fR\x06sealed2\xeb\x03\n" +
 	"\x0eClusterService\x12;\n" +
 	"\x06Status\x12\x17.creto.v1.StatusRequest\x1a\x18.creto.v1.StatusResponse\x125\n" +
 	"\x04Join\x12\x15.creto.v1.JoinRequest\x1a\x16.creto.v1.JoinResponse\x128\n" +
@@ -4168,7 +4309,7 @@ const file_creto_v1_cluster_proto_rawDesc = "" +
 	"\fChangeMember\x12\x1d.creto.v1.ChangeMemberRequest\x1a\x1e.creto.v1.ChangeMemberResponse\x12_\n" +
 	"\x12TransferLeadership\x12#.creto.v1.TransferLeadershipRequest\x1a$.creto.v1.TransferLeadershipResponse\x128\n" +
 	"\x05Drain\x12\x16.creto.v1.DrainRequest\x1a\x17.creto.v1.DrainResponse\x12A\n" +
-	"\bSetClock\x12\x19.creto.v1.SetClockRequest\x1a\x1a.creto.v1.SetClockResponse2\x80\x05\n" +
+	"\bSetClock\x12\x19.creto.v1.SetClockRequest\x1a\x1a.creto.v1.SetClockResponse2\xcf\x05\n" +
 	"\vNodeService\x12<\n" +
 	"\aForward\x12\x17.creto.v1.SubmitRequest\x1a\x18.creto.v1.SubmitResponse\x12D\n" +
 	"\tReadIndex\x12\x1a.creto.v1.ReadIndexRequest\x1a\x1b.creto.v1.ReadIndexResponse\x12;\n" +
@@ -4179,7 +4320,8 @@ const file_creto_v1_cluster_proto_rawDesc = "" +
 	"\n" +
 	"StateChunk\x12\x1b.creto.v1.StateChunkRequest\x1a\x1c.creto.v1.StateChunkResponse\x12M\n" +
 	"\fReleaseState\x12\x1d.creto.v1.ReleaseStateRequest\x1a\x1e.creto.v1.ReleaseStateResponse\x12>\n" +
-	"\aDispute\x12\x18.creto.v1.DisputeRequest\x1a\x19.creto.v1.DisputeResponseB7Z5github.com/creto-systems/creto/proto/creto/v1;cretov1b\x06proto3"
+	"\aDispute\x12\x18.creto.v1.DisputeRequest\x1a\x19.creto.v1.DisputeResponse\x12M\n" +
+	"\fReadWorkCopy\x12\x1d.creto.v1.ReadWorkCopyRequest\x1a\x1e.creto.v1.ReadWorkCopyResponseB7Z5github.com/creto-systems/creto/proto/creto/v1;cretov1b\x06proto3"
 
 var (
 	file_creto_v1_cluster_proto_rawDescOnce sync.Once
@@ -4193,7 +4335,7 @@ func file_creto_v1_cluster_proto_rawDescGZIP() []byte {
 	return file_creto_v1_cluster_proto_rawDescData
 }
 
-var file_creto_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 52)
+var file_creto_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 54)
 var file_creto_v1_cluster_proto_goTypes = []any{
 	(*StatusRequest)(nil),              // 0: creto.v1.StatusRequest
 	(*Member)(nil),                     // 1: creto.v1.Member
@@ -4244,18 +4386,21 @@ var file_creto_v1_cluster_proto_goTypes = []any{
 	(*ReleaseStateResponse)(nil),       // 46: creto.v1.ReleaseStateResponse
 	(*DisputeRequest)(nil),             // 47: creto.v1.DisputeRequest
 	(*DisputeResponse)(nil),            // 48: creto.v1.DisputeResponse
-	nil,                                // 49: creto.v1.KeyEncryptionStatus.MissingEntry
-	nil,                                // 50: creto.v1.GatewayStatus.FailingDeploymentsEntry
-	nil,                                // 51: creto.v1.UnresolvedCalls.HeldEntry
-	(*ReadInfo)(nil),                   // 52: creto.v1.ReadInfo
-	(*Envelope)(nil),                   // 53: creto.v1.Envelope
-	(*Result)(nil),                     // 54: creto.v1.Result
-	(*SubmitRequest)(nil),              // 55: creto.v1.SubmitRequest
-	(*SubmitResponse)(nil),             // 56: creto.v1.SubmitResponse
+	(*ReadWorkCopyRequest)(nil),        // 49: creto.v1.ReadWorkCopyRequest
+	(*ReadWorkCopyResponse)(nil),       // 50: creto.v1.ReadWorkCopyResponse
+	nil,                                // 51: creto.v1.KeyEncryptionStatus.MissingEntry
+	nil,                                // 52: creto.v1.GatewayStatus.FailingDeploymentsEntry
+	nil,                                // 53: creto.v1.UnresolvedCalls.HeldEntry
+	(*ReadInfo)(nil),                   // 54: creto.v1.ReadInfo
+	(*Envelope)(nil),                   // 55: creto.v1.Envelope
+	(*Result)(nil),                     // 56: creto.v1.Result
+	(*SavedWork)(nil),                  // 57: creto.v1.SavedWork
+	(*SubmitRequest)(nil),              // 58: creto.v1.SubmitRequest
+	(*SubmitResponse)(nil),             // 59: creto.v1.SubmitResponse
 }
 var file_creto_v1_cluster_proto_depIdxs = []int32{
 	1,  // 0: creto.v1.StatusResponse.members:type_name -> creto.v1.Member
-	52, // 1: creto.v1.StatusResponse.read:type_name -> creto.v1.ReadInfo
+	54, // 1: creto.v1.StatusResponse.read:type_name -> creto.v1.ReadInfo
 	15, // 2: creto.v1.StatusResponse.time:type_name -> creto.v1.TimeStatus
 	19, // 3: creto.v1.StatusResponse.witnesses:type_name -> creto.v1.WitnessStatus
 	2,  // 4: creto.v1.StatusResponse.transfer:type_name -> creto.v1.StateTransfer
@@ -4269,53 +4414,56 @@ var file_creto_v1_cluster_proto_depIdxs = []int32{
 	6,  // 12: creto.v1.StatusResponse.reload:type_name -> creto.v1.ReloadStatus
 	5,  // 13: creto.v1.StatusResponse.identity_providers:type_name -> creto.v1.IdentityProviderStatus
 	4,  // 14: creto.v1.StatusResponse.key_encryption:type_name -> creto.v1.KeyEncryptionStatus
-	49, // 15: creto.v1.KeyEncryptionStatus.missing:type_name -> creto.v1.KeyEncryptionStatus.MissingEntry
-	50, // 16: creto.v1.GatewayStatus.failing_deployments:type_name -> creto.v1.GatewayStatus.FailingDeploymentsEntry
+	51, // 15: creto.v1.KeyEncryptionStatus.missing:type_name -> creto.v1.KeyEncryptionStatus.MissingEntry
+	52, // 16: creto.v1.GatewayStatus.failing_deployments:type_name -> creto.v1.GatewayStatus.FailingDeploymentsEntry
 	8,  // 17: creto.v1.GatewayStatus.unresolved:type_name -> creto.v1.UnresolvedCalls
-	51, // 18: creto.v1.UnresolvedCalls.held:type_name -> creto.v1.UnresolvedCalls.HeldEntry
+	53, // 18: creto.v1.UnresolvedCalls.held:type_name -> creto.v1.UnresolvedCalls.HeldEntry
 	11, // 19: creto.v1.AlertStatus.alerts:type_name -> creto.v1.Alert
 	17, // 20: creto.v1.TimeStatus.clocks:type_name -> creto.v1.ClockState
 	16, // 21: creto.v1.TimeStatus.taint:type_name -> creto.v1.Taint
 	24, // 22: creto.v1.JoinResponse.peers:type_name -> creto.v1.PeerAddress
-	53, // 23: creto.v1.ChangeMemberRequest.envelope:type_name -> creto.v1.Envelope
-	54, // 24: creto.v1.ChangeMemberResponse.result:type_name -> creto.v1.Result
-	0,  // 25: creto.v1.ClusterService.Status:input_type -> creto.v1.StatusRequest
-	20, // 26: creto.v1.ClusterService.Join:input_type -> creto.v1.JoinRequest
-	22, // 27: creto.v1.ClusterService.Renew:input_type -> creto.v1.RenewRequest
-	25, // 28: creto.v1.ClusterService.ChangeMember:input_type -> creto.v1.ChangeMemberRequest
-	27, // 29: creto.v1.ClusterService.TransferLeadership:input_type -> creto.v1.TransferLeadershipRequest
-	29, // 30: creto.v1.ClusterService.Drain:input_type -> creto.v1.DrainRequest
-	31, // 31: creto.v1.ClusterService.SetClock:input_type -> creto.v1.SetClockRequest
-	55, // 32: creto.v1.NodeService.Forward:input_type -> creto.v1.SubmitRequest
-	33, // 33: creto.v1.NodeService.ReadIndex:input_type -> creto.v1.ReadIndexRequest
-	35, // 34: creto.v1.NodeService.Cosign:input_type -> creto.v1.CosignRequest
-	37, // 35: creto.v1.NodeService.ObserveClock:input_type -> creto.v1.ObserveClockRequest
-	39, // 36: creto.v1.NodeService.Witnessed:input_type -> creto.v1.WitnessedRequest
-	41, // 37: creto.v1.NodeService.PinState:input_type -> creto.v1.PinStateRequest
-	43, // 38: creto.v1.NodeService.StateChunk:input_type -> creto.v1.StateChunkRequest
-	45, // 39: creto.v1.NodeService.ReleaseState:input_type -> creto.v1.ReleaseStateRequest
-	47, // 40: creto.v1.NodeService.Dispute:input_type -> creto.v1.DisputeRequest
-	3,  // 41: creto.v1.ClusterService.Status:output_type -> creto.v1.StatusResponse
-	21, // 42: creto.v1.ClusterService.Join:output_type -> creto.v1.JoinResponse
-	23, // 43: creto.v1.ClusterService.Renew:output_type -> creto.v1.RenewResponse
-	26, // 44: creto.v1.ClusterService.ChangeMember:output_type -> creto.v1.ChangeMemberResponse
-	28, // 45: creto.v1.ClusterService.TransferLeadership:output_type -> creto.v1.TransferLeadershipResponse
-	30, // 46: creto.v1.ClusterService.Drain:output_type -> creto.v1.DrainResponse
-	32, // 47: creto.v1.ClusterService.SetClock:output_type -> creto.v1.SetClockResponse
-	56, // 48: creto.v1.NodeService.Forward:output_type -> creto.v1.SubmitResponse
-	34, // 49: creto.v1.NodeService.ReadIndex:output_type -> creto.v1.ReadIndexResponse
-	36, // 50: creto.v1.NodeService.Cosign:output_type -> creto.v1.CosignResponse
-	38, // 51: creto.v1.NodeService.ObserveClock:output_type -> creto.v1.ObserveClockResponse
-	40, // 52: creto.v1.NodeService.Witnessed:output_type -> creto.v1.WitnessedResponse
-	42, // 53: creto.v1.NodeService.PinState:output_type -> creto.v1.PinStateResponse
-	44, // 54: creto.v1.NodeService.StateChunk:output_type -> creto.v1.StateChunkResponse
-	46, // 55: creto.v1.NodeService.ReleaseState:output_type -> creto.v1.ReleaseStateResponse
-	48, // 56: creto.v1.NodeService.Dispute:output_type -> creto.v1.DisputeResponse
-	41, // [41:57] is the sub-list for method output_type
-	25, // [25:41] is the sub-list for method input_type
-	25, // [25:25] is the sub-list for extension type_name
-	25, // [25:25] is the sub-list for extension extendee
-	0,  // [0:25] is the sub-list for field type_name
+	55, // 23: creto.v1.ChangeMemberRequest.envelope:type_name -> creto.v1.Envelope
+	56, // 24: creto.v1.ChangeMemberResponse.result:type_name -> creto.v1.Result
+	57, // 25: creto.v1.ReadWorkCopyResponse.work:type_name -> creto.v1.SavedWork
+	0,  // 26: creto.v1.ClusterService.Status:input_type -> creto.v1.StatusRequest
+	20, // 27: creto.v1.ClusterService.Join:input_type -> creto.v1.JoinRequest
+	22, // 28: creto.v1.ClusterService.Renew:input_type -> creto.v1.RenewRequest
+	25, // 29: creto.v1.ClusterService.ChangeMember:input_type -> creto.v1.ChangeMemberRequest
+	27, // 30: creto.v1.ClusterService.TransferLeadership:input_type -> creto.v1.TransferLeadershipRequest
+	29, // 31: creto.v1.ClusterService.Drain:input_type -> creto.v1.DrainRequest
+	31, // 32: creto.v1.ClusterService.SetClock:input_type -> creto.v1.SetClockRequest
+	58, // 33: creto.v1.NodeService.Forward:input_type -> creto.v1.SubmitRequest
+	33, // 34: creto.v1.NodeService.ReadIndex:input_type -> creto.v1.ReadIndexRequest
+	35, // 35: creto.v1.NodeService.Cosign:input_type -> creto.v1.CosignRequest
+	37, // 36: creto.v1.NodeService.ObserveClock:input_type -> creto.v1.ObserveClockRequest
+	39, // 37: creto.v1.NodeService.Witnessed:input_type -> creto.v1.WitnessedRequest
+	41, // 38: creto.v1.NodeService.PinState:input_type -> creto.v1.PinStateRequest
+	43, // 39: creto.v1.NodeService.StateChunk:input_type -> creto.v1.StateChunkRequest
+	45, // 40: creto.v1.NodeService.ReleaseState:input_type -> creto.v1.ReleaseStateRequest
+	47, // 41: creto.v1.NodeService.Dispute:input_type -> creto.v1.DisputeRequest
+	49, // 42: creto.v1.NodeService.ReadWorkCopy:input_type -> creto.v1.ReadWorkCopyRequest
+	3,  // 43: creto.v1.ClusterService.Status:output_type -> creto.v1.StatusResponse
+	21, // 44: creto.v1.ClusterService.Join:output_type -> creto.v1.JoinResponse
+	23, // 45: creto.v1.ClusterService.Renew:output_type -> creto.v1.RenewResponse
+	26, // 46: creto.v1.ClusterService.ChangeMember:output_type -> creto.v1.ChangeMemberResponse
+	28, // 47: creto.v1.ClusterService.TransferLeadership:output_type -> creto.v1.TransferLeadershipResponse
+	30, // 48: creto.v1.ClusterService.Drain:output_type -> creto.v1.DrainResponse
+	32, // 49: creto.v1.ClusterService.SetClock:output_type -> creto.v1.SetClockResponse
+	59, // 50: creto.v1.NodeService.Forward:output_type -> creto.v1.SubmitResponse
+	34, // 51: creto.v1.NodeService.ReadIndex:output_type -> creto.v1.ReadIndexResponse
+	36, // 52: creto.v1.NodeService.Cosign:output_type -> creto.v1.CosignResponse
+	38, // 53: creto.v1.NodeService.ObserveClock:output_type -> creto.v1.ObserveClockResponse
+	40, // 54: creto.v1.NodeService.Witnessed:output_type -> creto.v1.WitnessedResponse
+	42, // 55: creto.v1.NodeService.PinState:output_type -> creto.v1.PinStateResponse
+	44, // 56: creto.v1.NodeService.StateChunk:output_type -> creto.v1.StateChunkResponse
+	46, // 57: creto.v1.NodeService.ReleaseState:output_type -> creto.v1.ReleaseStateResponse
+	48, // 58: creto.v1.NodeService.Dispute:output_type -> creto.v1.DisputeResponse
+	50, // 59: creto.v1.NodeService.ReadWorkCopy:output_type -> creto.v1.ReadWorkCopyResponse
+	43, // [43:60] is the sub-list for method output_type
+	26, // [26:43] is the sub-list for method input_type
+	26, // [26:26] is the sub-list for extension type_name
+	26, // [26:26] is the sub-list for extension extendee
+	0,  // [0:26] is the sub-list for field type_name
 }
 
 func init() { file_creto_v1_cluster_proto_init() }
@@ -4325,6 +4473,7 @@ func file_creto_v1_cluster_proto_init() {
 	}
 	file_creto_v1_common_proto_init()
 	file_creto_v1_event_proto_init()
+	file_creto_v1_run_proto_init()
 	file_creto_v1_cluster_proto_msgTypes[9].OneofWrappers = []any{}
 	file_creto_v1_cluster_proto_msgTypes[12].OneofWrappers = []any{}
 	type x struct{}
@@ -4333,7 +4482,7 @@ func file_creto_v1_cluster_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_creto_v1_cluster_proto_rawDesc), len(file_creto_v1_cluster_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   52,
+			NumMessages:   54,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

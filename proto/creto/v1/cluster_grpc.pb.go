@@ -388,6 +388,7 @@ const (
 	NodeService_StateChunk_FullMethodName   = "/creto.v1.NodeService/StateChunk"
 	NodeService_ReleaseState_FullMethodName = "/creto.v1.NodeService/ReleaseState"
 	NodeService_Dispute_FullMethodName      = "/creto.v1.NodeService/Dispute"
+	NodeService_ReadWorkCopy_FullMethodName = "/creto.v1.NodeService/ReadWorkCopy"
 )
 
 // NodeServiceClient is the client API for NodeService service.
@@ -415,6 +416,8 @@ type NodeServiceClient interface {
 	ReleaseState(ctx context.Context, in *ReleaseStateRequest, opts ...grpc.CallOption) (*ReleaseStateResponse, error)
 	// Dispute reports a leaf with an invalid signature to the leader.
 	Dispute(ctx context.Context, in *DisputeRequest, opts ...grpc.CallOption) (*DisputeResponse, error)
+	// ReadWorkCopy reads this node's copy of a run's saved work.
+	ReadWorkCopy(ctx context.Context, in *ReadWorkCopyRequest, opts ...grpc.CallOption) (*ReadWorkCopyResponse, error)
 }
 
 type nodeServiceClient struct {
@@ -524,6 +527,16 @@ func (c *nodeServiceClient) Dispute(ctx context.Context, in *DisputeRequest, opt
 	return out, nil
 }
 
+func (c *nodeServiceClient) ReadWorkCopy(ctx context.Context, in *ReadWorkCopyRequest, opts ...grpc.CallOption) (*ReadWorkCopyResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ReadWorkCopyResponse)
+	err := c.cc.Invoke(ctx, NodeService_ReadWorkCopy_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // NodeServiceServer is the server API for NodeService service.
 // All implementations must embed UnimplementedNodeServiceServer
 // for forward compatibility.
@@ -549,6 +562,8 @@ type NodeServiceServer interface {
 	ReleaseState(context.Context, *ReleaseStateRequest) (*ReleaseStateResponse, error)
 	// Dispute reports a leaf with an invalid signature to the leader.
 	Dispute(context.Context, *DisputeRequest) (*DisputeResponse, error)
+	// ReadWorkCopy reads this node's copy of a run's saved work.
+	ReadWorkCopy(context.Context, *ReadWorkCopyRequest) (*ReadWorkCopyResponse, error)
 	mustEmbedUnimplementedNodeServiceServer()
 }
 
@@ -585,6 +600,9 @@ func (UnimplementedNodeServiceServer) ReleaseState(context.Context, *ReleaseStat
 }
 func (UnimplementedNodeServiceServer) Dispute(context.Context, *DisputeRequest) (*DisputeResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Dispute not implemented")
+}
+func (UnimplementedNodeServiceServer) ReadWorkCopy(context.Context, *ReadWorkCopyRequest) (*ReadWorkCopyResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ReadWorkCopy not implemented")
 }
 func (UnimplementedNodeServiceServer) mustEmbedUnimplementedNodeServiceServer() {}
 func (UnimplementedNodeServiceServer) testEmbeddedByValue()                     {}
@@ -762,6 +780,24 @@ func _NodeService_Dispute_Handler(srv interface{}, ctx context.Context, dec func
 	return interceptor(ctx, in, info, handler)
 }
 
+func _NodeService_ReadWorkCopy_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ReadWorkCopyRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(NodeServiceServer).ReadWorkCopy(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: NodeService_ReadWorkCopy_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(NodeServiceServer).ReadWorkCopy(ctx, req.(*ReadWorkCopyRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // NodeService_ServiceDesc is the grpc.ServiceDesc for NodeService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -800,6 +836,10 @@ var NodeService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Dispute",
 			Handler:    _NodeService_Dispute_Handler,
+		},
+		{
+			MethodName: "ReadWorkCopy",
+			Handler:    _NodeService_ReadWorkCopy_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

@@ -53,7 +53,11 @@ type Run struct {
 	Waiting bool `protobuf:"varint,13,opt,name=waiting,proto3" json:"waiting,omitempty"`
 	// Says that the run's starter can merge its pull request alone, or that this is unknown.
 	// ListRuns does not set it.
-	MergeWarning  string `protobuf:"bytes,14,opt,name=merge_warning,json=mergeWarning,proto3" json:"merge_warning,omitempty"`
+	MergeWarning string `protobuf:"bytes,14,opt,name=merge_warning,json=mergeWarning,proto3" json:"merge_warning,omitempty"`
+	// Absent if the servers keep no work of the run. ListRuns does not set it.
+	SavedWork *SavedWork `protobuf:"bytes,15,opt,name=saved_work,json=savedWork,proto3" json:"saved_work,omitempty"`
+	// True if ReadRunWork admits the caller.
+	WorkReadable  bool `protobuf:"varint,16,opt,name=work_readable,json=workReadable,proto3" json:"work_readable,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -186,6 +190,108 @@ func (x *Run) GetMergeWarning() string {
 	return ""
 }
 
+func (x *Run) GetSavedWork() *SavedWork {
+	if x != nil {
+		return x.SavedWork
+	}
+	return nil
+}
+
+func (x *Run) GetWorkReadable() bool {
+	if x != nil {
+		return x.WorkReadable
+	}
+	return false
+}
+
+// SavedWork describes one save of a run's work.
+type SavedWork struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Counts the run's saves. Each replaces the earlier ones.
+	Sequence  uint64 `protobuf:"varint,1,opt,name=sequence,proto3" json:"sequence,omitempty"`
+	SavedNs   int64  `protobuf:"varint,2,opt,name=saved_ns,json=savedNs,proto3" json:"saved_ns,omitempty"`
+	ExpiresNs int64  `protobuf:"varint,3,opt,name=expires_ns,json=expiresNs,proto3" json:"expires_ns,omitempty"`
+	SizeBytes uint64 `protobuf:"varint,4,opt,name=size_bytes,json=sizeBytes,proto3" json:"size_bytes,omitempty"`
+	// True if it was saved at the run's end. Otherwise it can lack the run's last minutes.
+	Final bool `protobuf:"varint,5,opt,name=final,proto3" json:"final,omitempty"`
+	// True if some work is left out. The zip file's work.json says which.
+	Incomplete    bool `protobuf:"varint,6,opt,name=incomplete,proto3" json:"incomplete,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SavedWork) Reset() {
+	*x = SavedWork{}
+	mi := &file_creto_v1_run_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SavedWork) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SavedWork) ProtoMessage() {}
+
+func (x *SavedWork) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_run_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SavedWork.ProtoReflect.Descriptor instead.
+func (*SavedWork) Descriptor() ([]byte, []int) {
+	return file_creto_v1_run_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *SavedWork) GetSequence() uint64 {
+	if x != nil {
+		return x.Sequence
+	}
+	return 0
+}
+
+func (x *SavedWork) GetSavedNs() int64 {
+	if x != nil {
+		return x.SavedNs
+	}
+	return 0
+}
+
+func (x *SavedWork) GetExpiresNs() int64 {
+	if x != nil {
+		return x.ExpiresNs
+	}
+	return 0
+}
+
+func (x *SavedWork) GetSizeBytes() uint64 {
+	if x != nil {
+		return x.SizeBytes
+	}
+	return 0
+}
+
+func (x *SavedWork) GetFinal() bool {
+	if x != nil {
+		return x.Final
+	}
+	return false
+}
+
+func (x *SavedWork) GetIncomplete() bool {
+	if x != nil {
+		return x.Incomplete
+	}
+	return false
+}
+
 // RunTask is what a run was asked to do.
 type RunTask struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -201,7 +307,7 @@ type RunTask struct {
 
 func (x *RunTask) Reset() {
 	*x = RunTask{}
-	mi := &file_creto_v1_run_proto_msgTypes[1]
+	mi := &file_creto_v1_run_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -213,7 +319,7 @@ func (x *RunTask) String() string {
 func (*RunTask) ProtoMessage() {}
 
 func (x *RunTask) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_run_proto_msgTypes[1]
+	mi := &file_creto_v1_run_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -226,7 +332,7 @@ func (x *RunTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunTask.ProtoReflect.Descriptor instead.
 func (*RunTask) Descriptor() ([]byte, []int) {
-	return file_creto_v1_run_proto_rawDescGZIP(), []int{1}
+	return file_creto_v1_run_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *RunTask) GetCommand() string {
@@ -262,7 +368,7 @@ type RunSource struct {
 
 func (x *RunSource) Reset() {
 	*x = RunSource{}
-	mi := &file_creto_v1_run_proto_msgTypes[2]
+	mi := &file_creto_v1_run_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -274,7 +380,7 @@ func (x *RunSource) String() string {
 func (*RunSource) ProtoMessage() {}
 
 func (x *RunSource) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_run_proto_msgTypes[2]
+	mi := &file_creto_v1_run_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -287,7 +393,7 @@ func (x *RunSource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunSource.ProtoReflect.Descriptor instead.
 func (*RunSource) Descriptor() ([]byte, []int) {
-	return file_creto_v1_run_proto_rawDescGZIP(), []int{2}
+	return file_creto_v1_run_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *RunSource) GetUrl() string {
@@ -323,7 +429,7 @@ type ListRunsRequest struct {
 
 func (x *ListRunsRequest) Reset() {
 	*x = ListRunsRequest{}
-	mi := &file_creto_v1_run_proto_msgTypes[3]
+	mi := &file_creto_v1_run_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -335,7 +441,7 @@ func (x *ListRunsRequest) String() string {
 func (*ListRunsRequest) ProtoMessage() {}
 
 func (x *ListRunsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_run_proto_msgTypes[3]
+	mi := &file_creto_v1_run_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -348,7 +454,7 @@ func (x *ListRunsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRunsRequest.ProtoReflect.Descriptor instead.
 func (*ListRunsRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_run_proto_rawDescGZIP(), []int{3}
+	return file_creto_v1_run_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *ListRunsRequest) GetTenant() []byte {
@@ -387,7 +493,7 @@ type ListRunsResponse struct {
 
 func (x *ListRunsResponse) Reset() {
 	*x = ListRunsResponse{}
-	mi := &file_creto_v1_run_proto_msgTypes[4]
+	mi := &file_creto_v1_run_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -399,7 +505,7 @@ func (x *ListRunsResponse) String() string {
 func (*ListRunsResponse) ProtoMessage() {}
 
 func (x *ListRunsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_run_proto_msgTypes[4]
+	mi := &file_creto_v1_run_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -412,7 +518,7 @@ func (x *ListRunsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRunsResponse.ProtoReflect.Descriptor instead.
 func (*ListRunsResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_run_proto_rawDescGZIP(), []int{4}
+	return file_creto_v1_run_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *ListRunsResponse) GetRuns() []*Run {
@@ -460,7 +566,7 @@ type GetRunRequest struct {
 
 func (x *GetRunRequest) Reset() {
 	*x = GetRunRequest{}
-	mi := &file_creto_v1_run_proto_msgTypes[5]
+	mi := &file_creto_v1_run_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -472,7 +578,7 @@ func (x *GetRunRequest) String() string {
 func (*GetRunRequest) ProtoMessage() {}
 
 func (x *GetRunRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_run_proto_msgTypes[5]
+	mi := &file_creto_v1_run_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -485,7 +591,7 @@ func (x *GetRunRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRunRequest.ProtoReflect.Descriptor instead.
 func (*GetRunRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_run_proto_rawDescGZIP(), []int{5}
+	return file_creto_v1_run_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *GetRunRequest) GetTenant() []byte {
@@ -512,7 +618,7 @@ type GetRunResponse struct {
 
 func (x *GetRunResponse) Reset() {
 	*x = GetRunResponse{}
-	mi := &file_creto_v1_run_proto_msgTypes[6]
+	mi := &file_creto_v1_run_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -524,7 +630,7 @@ func (x *GetRunResponse) String() string {
 func (*GetRunResponse) ProtoMessage() {}
 
 func (x *GetRunResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_run_proto_msgTypes[6]
+	mi := &file_creto_v1_run_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -537,7 +643,7 @@ func (x *GetRunResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRunResponse.ProtoReflect.Descriptor instead.
 func (*GetRunResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_run_proto_rawDescGZIP(), []int{6}
+	return file_creto_v1_run_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *GetRunResponse) GetRun() *Run {
@@ -564,7 +670,7 @@ type StopRunRequest struct {
 
 func (x *StopRunRequest) Reset() {
 	*x = StopRunRequest{}
-	mi := &file_creto_v1_run_proto_msgTypes[7]
+	mi := &file_creto_v1_run_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -576,7 +682,7 @@ func (x *StopRunRequest) String() string {
 func (*StopRunRequest) ProtoMessage() {}
 
 func (x *StopRunRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_run_proto_msgTypes[7]
+	mi := &file_creto_v1_run_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -589,7 +695,7 @@ func (x *StopRunRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopRunRequest.ProtoReflect.Descriptor instead.
 func (*StopRunRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_run_proto_rawDescGZIP(), []int{7}
+	return file_creto_v1_run_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *StopRunRequest) GetTenant() []byte {
@@ -615,7 +721,7 @@ type StopRunResponse struct {
 
 func (x *StopRunResponse) Reset() {
 	*x = StopRunResponse{}
-	mi := &file_creto_v1_run_proto_msgTypes[8]
+	mi := &file_creto_v1_run_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -627,7 +733,7 @@ func (x *StopRunResponse) String() string {
 func (*StopRunResponse) ProtoMessage() {}
 
 func (x *StopRunResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_run_proto_msgTypes[8]
+	mi := &file_creto_v1_run_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -640,7 +746,7 @@ func (x *StopRunResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopRunResponse.ProtoReflect.Descriptor instead.
 func (*StopRunResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_run_proto_rawDescGZIP(), []int{8}
+	return file_creto_v1_run_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *StopRunResponse) GetRun() *Run {
@@ -650,11 +756,141 @@ func (x *StopRunResponse) GetRun() *Run {
 	return nil
 }
 
+type ReadRunWorkRequest struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Tenant []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Claim  uint64                 `protobuf:"varint,2,opt,name=claim,proto3" json:"claim,omitempty"`
+	// The save to read. 0 means the latest. The call fails with ABORTED if a later save has replaced it.
+	Sequence uint64 `protobuf:"varint,3,opt,name=sequence,proto3" json:"sequence,omitempty"`
+	// Starts at 0. Each part but the last has 1 MiB.
+	Part          uint32 `protobuf:"varint,4,opt,name=part,proto3" json:"part,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReadRunWorkRequest) Reset() {
+	*x = ReadRunWorkRequest{}
+	mi := &file_creto_v1_run_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReadRunWorkRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReadRunWorkRequest) ProtoMessage() {}
+
+func (x *ReadRunWorkRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_run_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReadRunWorkRequest.ProtoReflect.Descriptor instead.
+func (*ReadRunWorkRequest) Descriptor() ([]byte, []int) {
+	return file_creto_v1_run_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *ReadRunWorkRequest) GetTenant() []byte {
+	if x != nil {
+		return x.Tenant
+	}
+	return nil
+}
+
+func (x *ReadRunWorkRequest) GetClaim() uint64 {
+	if x != nil {
+		return x.Claim
+	}
+	return 0
+}
+
+func (x *ReadRunWorkRequest) GetSequence() uint64 {
+	if x != nil {
+		return x.Sequence
+	}
+	return 0
+}
+
+func (x *ReadRunWorkRequest) GetPart() uint32 {
+	if x != nil {
+		return x.Part
+	}
+	return 0
+}
+
+type ReadRunWorkResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Work          *SavedWork             `protobuf:"bytes,1,opt,name=work,proto3" json:"work,omitempty"`
+	Data          []byte                 `protobuf:"bytes,2,opt,name=data,proto3" json:"data,omitempty"`
+	Last          bool                   `protobuf:"varint,3,opt,name=last,proto3" json:"last,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReadRunWorkResponse) Reset() {
+	*x = ReadRunWorkResponse{}
+	mi := &file_creto_v1_run_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReadRunWorkResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReadRunWorkResponse) ProtoMessage() {}
+
+func (x *ReadRunWorkResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_run_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReadRunWorkResponse.ProtoReflect.Descriptor instead.
+func (*ReadRunWorkResponse) Descriptor() ([]byte, []int) {
+	return file_creto_v1_run_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *ReadRunWorkResponse) GetWork() *SavedWork {
+	if x != nil {
+		return x.Work
+	}
+	return nil
+}
+
+func (x *ReadRunWorkResponse) GetData() []byte {
+	if x != nil {
+		return x.Data
+	}
+	return nil
+}
+
+func (x *ReadRunWorkResponse) GetLast() bool {
+	if x != nil {
+		return x.Last
+	}
+	return false
+}
+
 var File_creto_v1_run_proto protoreflect.FileDescriptor
 
 const file_creto_v1_run_proto_rawDesc = "" +
 	"\n" +
-	"\x12creto/v1/run.proto\x12\bcreto.v1\x1a\x1bbuf/validate/validate.proto\x1a\x15creto/v1/common.proto\x1a\x16creto/v1/sandbox.proto\"\xbf\x03\n" +
+	"\x12creto/v1/run.proto\x12\bcreto.v1\x1a\x1bbuf/validate/validate.proto\x1a\x15creto/v1/common.proto\x1a\x16creto/v1/sandbox.proto\"\x98\x04\n" +
 	"\x03Run\x12+\n" +
 	"\asandbox\x18\x01 \x01(\v2\x11.creto.v1.SandboxR\asandbox\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x1d\n" +
@@ -672,7 +908,21 @@ const file_creto_v1_run_proto_rawDesc = "" +
 	"\bstarters\x18\v \x03(\tR\bstarters\x12\x1c\n" +
 	"\tapprovers\x18\f \x03(\tR\tapprovers\x12\x18\n" +
 	"\awaiting\x18\r \x01(\bR\awaiting\x12#\n" +
-	"\rmerge_warning\x18\x0e \x01(\tR\fmergeWarning\"r\n" +
+	"\rmerge_warning\x18\x0e \x01(\tR\fmergeWarning\x122\n" +
+	"\n" +
+	"saved_work\x18\x0f \x01(\v2\x13.creto.v1.SavedWorkR\tsavedWork\x12#\n" +
+	"\rwork_readable\x18\x10 \x01(\bR\fworkReadable\"\xb6\x01\n" +
+	"\tSavedWork\x12\x1a\n" +
+	"\bsequence\x18\x01 \x01(\x04R\bsequence\x12\x19\n" +
+	"\bsaved_ns\x18\x02 \x01(\x03R\asavedNs\x12\x1d\n" +
+	"\n" +
+	"expires_ns\x18\x03 \x01(\x03R\texpiresNs\x12\x1d\n" +
+	"\n" +
+	"size_bytes\x18\x04 \x01(\x04R\tsizeBytes\x12\x14\n" +
+	"\x05final\x18\x05 \x01(\bR\x05final\x12\x1e\n" +
+	"\n" +
+	"incomplete\x18\x06 \x01(\bR\n" +
+	"incomplete\"r\n" +
 	"\aRunTask\x12\x18\n" +
 	"\acommand\x18\x01 \x01(\tR\acommand\x12-\n" +
 	"\asources\x18\x02 \x03(\v2\x13.creto.v1.RunSourceR\asources\x12\x1e\n" +
@@ -704,12 +954,22 @@ const file_creto_v1_run_proto_rawDesc = "" +
 	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12\x14\n" +
 	"\x05claim\x18\x02 \x01(\x04R\x05claim\"2\n" +
 	"\x0fStopRunResponse\x12\x1f\n" +
-	"\x03run\x18\x01 \x01(\v2\r.creto.v1.RunR\x03run2\xcc\x01\n" +
+	"\x03run\x18\x01 \x01(\v2\r.creto.v1.RunR\x03run\"{\n" +
+	"\x12ReadRunWorkRequest\x12\x1f\n" +
+	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12\x14\n" +
+	"\x05claim\x18\x02 \x01(\x04R\x05claim\x12\x1a\n" +
+	"\bsequence\x18\x03 \x01(\x04R\bsequence\x12\x12\n" +
+	"\x04part\x18\x04 \x01(\rR\x04part\"f\n" +
+	"\x13ReadRunWorkResponse\x12'\n" +
+	"\x04work\x18\x01 \x01(\v2\x13.creto.v1.SavedWorkR\x04work\x12\x12\n" +
+	"\x04data\x18\x02 \x01(\fR\x04data\x12\x12\n" +
+	"\x04last\x18\x03 \x01(\bR\x04last2\x98\x02\n" +
 	"\n" +
 	"RunService\x12A\n" +
 	"\bListRuns\x12\x19.creto.v1.ListRunsRequest\x1a\x1a.creto.v1.ListRunsResponse\x12;\n" +
 	"\x06GetRun\x12\x17.creto.v1.GetRunRequest\x1a\x18.creto.v1.GetRunResponse\x12>\n" +
-	"\aStopRun\x12\x18.creto.v1.StopRunRequest\x1a\x19.creto.v1.StopRunResponseB7Z5github.com/creto-systems/creto/proto/creto/v1;cretov1b\x06proto3"
+	"\aStopRun\x12\x18.creto.v1.StopRunRequest\x1a\x19.creto.v1.StopRunResponse\x12J\n" +
+	"\vReadRunWork\x12\x1c.creto.v1.ReadRunWorkRequest\x1a\x1d.creto.v1.ReadRunWorkResponseB7Z5github.com/creto-systems/creto/proto/creto/v1;cretov1b\x06proto3"
 
 var (
 	file_creto_v1_run_proto_rawDescOnce sync.Once
@@ -723,40 +983,47 @@ func file_creto_v1_run_proto_rawDescGZIP() []byte {
 	return file_creto_v1_run_proto_rawDescData
 }
 
-var file_creto_v1_run_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
+var file_creto_v1_run_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
 var file_creto_v1_run_proto_goTypes = []any{
-	(*Run)(nil),              // 0: creto.v1.Run
-	(*RunTask)(nil),          // 1: creto.v1.RunTask
-	(*RunSource)(nil),        // 2: creto.v1.RunSource
-	(*ListRunsRequest)(nil),  // 3: creto.v1.ListRunsRequest
-	(*ListRunsResponse)(nil), // 4: creto.v1.ListRunsResponse
-	(*GetRunRequest)(nil),    // 5: creto.v1.GetRunRequest
-	(*GetRunResponse)(nil),   // 6: creto.v1.GetRunResponse
-	(*StopRunRequest)(nil),   // 7: creto.v1.StopRunRequest
-	(*StopRunResponse)(nil),  // 8: creto.v1.StopRunResponse
-	(*Sandbox)(nil),          // 9: creto.v1.Sandbox
-	(*ReadInfo)(nil),         // 10: creto.v1.ReadInfo
+	(*Run)(nil),                 // 0: creto.v1.Run
+	(*SavedWork)(nil),           // 1: creto.v1.SavedWork
+	(*RunTask)(nil),             // 2: creto.v1.RunTask
+	(*RunSource)(nil),           // 3: creto.v1.RunSource
+	(*ListRunsRequest)(nil),     // 4: creto.v1.ListRunsRequest
+	(*ListRunsResponse)(nil),    // 5: creto.v1.ListRunsResponse
+	(*GetRunRequest)(nil),       // 6: creto.v1.GetRunRequest
+	(*GetRunResponse)(nil),      // 7: creto.v1.GetRunResponse
+	(*StopRunRequest)(nil),      // 8: creto.v1.StopRunRequest
+	(*StopRunResponse)(nil),     // 9: creto.v1.StopRunResponse
+	(*ReadRunWorkRequest)(nil),  // 10: creto.v1.ReadRunWorkRequest
+	(*ReadRunWorkResponse)(nil), // 11: creto.v1.ReadRunWorkResponse
+	(*Sandbox)(nil),             // 12: creto.v1.Sandbox
+	(*ReadInfo)(nil),            // 13: creto.v1.ReadInfo
 }
 var file_creto_v1_run_proto_depIdxs = []int32{
-	9,  // 0: creto.v1.Run.sandbox:type_name -> creto.v1.Sandbox
-	1,  // 1: creto.v1.Run.task:type_name -> creto.v1.RunTask
-	2,  // 2: creto.v1.RunTask.sources:type_name -> creto.v1.RunSource
-	0,  // 3: creto.v1.ListRunsResponse.runs:type_name -> creto.v1.Run
-	10, // 4: creto.v1.ListRunsResponse.read:type_name -> creto.v1.ReadInfo
-	0,  // 5: creto.v1.GetRunResponse.run:type_name -> creto.v1.Run
-	10, // 6: creto.v1.GetRunResponse.read:type_name -> creto.v1.ReadInfo
-	0,  // 7: creto.v1.StopRunResponse.run:type_name -> creto.v1.Run
-	3,  // 8: creto.v1.RunService.ListRuns:input_type -> creto.v1.ListRunsRequest
-	5,  // 9: creto.v1.RunService.GetRun:input_type -> creto.v1.GetRunRequest
-	7,  // 10: creto.v1.RunService.StopRun:input_type -> creto.v1.StopRunRequest
-	4,  // 11: creto.v1.RunService.ListRuns:output_type -> creto.v1.ListRunsResponse
-	6,  // 12: creto.v1.RunService.GetRun:output_type -> creto.v1.GetRunResponse
-	8,  // 13: creto.v1.RunService.StopRun:output_type -> creto.v1.StopRunResponse
-	11, // [11:14] is the sub-list for method output_type
-	8,  // [8:11] is the sub-list for method input_type
-	8,  // [8:8] is the sub-list for extension type_name
-	8,  // [8:8] is the sub-list for extension extendee
-	0,  // [0:8] is the sub-list for field type_name
+	12, // 0: creto.v1.Run.sandbox:type_name -> creto.v1.Sandbox
+	2,  // 1: creto.v1.Run.task:type_name -> creto.v1.RunTask
+	1,  // 2: creto.v1.Run.saved_work:type_name -> creto.v1.SavedWork
+	3,  // 3: creto.v1.RunTask.sources:type_name -> creto.v1.RunSource
+	0,  // 4: creto.v1.ListRunsResponse.runs:type_name -> creto.v1.Run
+	13, // 5: creto.v1.ListRunsResponse.read:type_name -> creto.v1.ReadInfo
+	0,  // 6: creto.v1.GetRunResponse.run:type_name -> creto.v1.Run
+	13, // 7: creto.v1.GetRunResponse.read:type_name -> creto.v1.ReadInfo
+	0,  // 8: creto.v1.StopRunResponse.run:type_name -> creto.v1.Run
+	1,  // 9: creto.v1.ReadRunWorkResponse.work:type_name -> creto.v1.SavedWork
+	4,  // 10: creto.v1.RunService.ListRuns:input_type -> creto.v1.ListRunsRequest
+	6,  // 11: creto.v1.RunService.GetRun:input_type -> creto.v1.GetRunRequest
+	8,  // 12: creto.v1.RunService.StopRun:input_type -> creto.v1.StopRunRequest
+	10, // 13: creto.v1.RunService.ReadRunWork:input_type -> creto.v1.ReadRunWorkRequest
+	5,  // 14: creto.v1.RunService.ListRuns:output_type -> creto.v1.ListRunsResponse
+	7,  // 15: creto.v1.RunService.GetRun:output_type -> creto.v1.GetRunResponse
+	9,  // 16: creto.v1.RunService.StopRun:output_type -> creto.v1.StopRunResponse
+	11, // 17: creto.v1.RunService.ReadRunWork:output_type -> creto.v1.ReadRunWorkResponse
+	14, // [14:18] is the sub-list for method output_type
+	10, // [10:14] is the sub-list for method input_type
+	10, // [10:10] is the sub-list for extension type_name
+	10, // [10:10] is the sub-list for extension extendee
+	0,  // [0:10] is the sub-list for field type_name
 }
 
 func init() { file_creto_v1_run_proto_init() }
@@ -772,7 +1039,7 @@ func file_creto_v1_run_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_creto_v1_run_proto_rawDesc), len(file_creto_v1_run_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   9,
+			NumMessages:   12,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -19,9 +19,10 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	RunService_ListRuns_FullMethodName = "/creto.v1.RunService/ListRuns"
-	RunService_GetRun_FullMethodName   = "/creto.v1.RunService/GetRun"
-	RunService_StopRun_FullMethodName  = "/creto.v1.RunService/StopRun"
+	RunService_ListRuns_FullMethodName    = "/creto.v1.RunService/ListRuns"
+	RunService_GetRun_FullMethodName      = "/creto.v1.RunService/GetRun"
+	RunService_StopRun_FullMethodName     = "/creto.v1.RunService/StopRun"
+	RunService_ReadRunWork_FullMethodName = "/creto.v1.RunService/ReadRunWork"
 )
 
 // RunServiceClient is the client API for RunService service.
@@ -40,6 +41,10 @@ type RunServiceClient interface {
 	// StopRun ends a run for its owner or for the starter of its CI job, and waits up to ten seconds
 	// for the end.
 	StopRun(ctx context.Context, in *StopRunRequest, opts ...grpc.CallOption) (*StopRunResponse, error)
+	// ReadRunWork returns one part of a run's saved work, which is a zip file. Only the run's person can
+	// read it: its owner, the starter of its CI job, or the holder of its agent's token if that is no
+	// workload's.
+	ReadRunWork(ctx context.Context, in *ReadRunWorkRequest, opts ...grpc.CallOption) (*ReadRunWorkResponse, error)
 }
 
 type runServiceClient struct {
@@ -80,6 +85,16 @@ func (c *runServiceClient) StopRun(ctx context.Context, in *StopRunRequest, opts
 	return out, nil
 }
 
+func (c *runServiceClient) ReadRunWork(ctx context.Context, in *ReadRunWorkRequest, opts ...grpc.CallOption) (*ReadRunWorkResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ReadRunWorkResponse)
+	err := c.cc.Invoke(ctx, RunService_ReadRunWork_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // RunServiceServer is the server API for RunService service.
 // All implementations must embed UnimplementedRunServiceServer
 // for forward compatibility.
@@ -96,6 +111,10 @@ type RunServiceServer interface {
 	// StopRun ends a run for its owner or for the starter of its CI job, and waits up to ten seconds
 	// for the end.
 	StopRun(context.Context, *StopRunRequest) (*StopRunResponse, error)
+	// ReadRunWork returns one part of a run's saved work, which is a zip file. Only the run's person can
+	// read it: its owner, the starter of its CI job, or the holder of its agent's token if that is no
+	// workload's.
+	ReadRunWork(context.Context, *ReadRunWorkRequest) (*ReadRunWorkResponse, error)
 	mustEmbedUnimplementedRunServiceServer()
 }
 
@@ -114,6 +133,9 @@ func (UnimplementedRunServiceServer) GetRun(context.Context, *GetRunRequest) (*G
 }
 func (UnimplementedRunServiceServer) StopRun(context.Context, *StopRunRequest) (*StopRunResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method StopRun not implemented")
+}
+func (UnimplementedRunServiceServer) ReadRunWork(context.Context, *ReadRunWorkRequest) (*ReadRunWorkResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ReadRunWork not implemented")
 }
 func (UnimplementedRunServiceServer) mustEmbedUnimplementedRunServiceServer() {}
 func (UnimplementedRunServiceServer) testEmbeddedByValue()                    {}
@@ -190,6 +212,24 @@ func _RunService_StopRun_Handler(srv interface{}, ctx context.Context, dec func(
 	return interceptor(ctx, in, info, handler)
 }
 
+func _RunService_ReadRunWork_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ReadRunWorkRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(RunServiceServer).ReadRunWork(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: RunService_ReadRunWork_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(RunServiceServer).ReadRunWork(ctx, req.(*ReadRunWorkRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // RunService_ServiceDesc is the grpc.ServiceDesc for RunService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -208,6 +248,10 @@ var RunService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "StopRun",
 			Handler:    _RunService_StopRun_Handler,
+		},
+		{
+			MethodName: "ReadRunWork",
+			Handler:    _RunService_ReadRunWork_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

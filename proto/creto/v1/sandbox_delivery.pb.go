@@ -111,7 +111,7 @@ type BeginRunRequest struct {
 	Base string `protobuf:"bytes,11,opt,name=base,proto3" json:"base,omitempty"`
 	// Posts the agent's answer also in a public repository.
 	PublicAnswer bool `protobuf:"varint,12,opt,name=public_answer,json=publicAnswer,proto3" json:"public_answer,omitempty"`
-	// True if the caller saves the work that does not reach the git host.
+	// Ignored. The node saves the work; see WatchRun.
 	SavesWork     bool `protobuf:"varint,13,opt,name=saves_work,json=savesWork,proto3" json:"saves_work,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -335,6 +335,111 @@ func (x *BeginRunResponse) GetReview() uint32 {
 	return 0
 }
 
+type WatchRunRequest struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Tenant []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Claim  uint64                 `protobuf:"varint,2,opt,name=claim,proto3" json:"claim,omitempty"`
+	// An absolute path in the sandbox.
+	Directory     string `protobuf:"bytes,3,opt,name=directory,proto3" json:"directory,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WatchRunRequest) Reset() {
+	*x = WatchRunRequest{}
+	mi := &file_creto_v1_sandbox_delivery_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WatchRunRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WatchRunRequest) ProtoMessage() {}
+
+func (x *WatchRunRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_sandbox_delivery_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WatchRunRequest.ProtoReflect.Descriptor instead.
+func (*WatchRunRequest) Descriptor() ([]byte, []int) {
+	return file_creto_v1_sandbox_delivery_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *WatchRunRequest) GetTenant() []byte {
+	if x != nil {
+		return x.Tenant
+	}
+	return nil
+}
+
+func (x *WatchRunRequest) GetClaim() uint64 {
+	if x != nil {
+		return x.Claim
+	}
+	return 0
+}
+
+func (x *WatchRunRequest) GetDirectory() string {
+	if x != nil {
+		return x.Directory
+	}
+	return ""
+}
+
+type WatchRunResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Done          bool                   `protobuf:"varint,1,opt,name=done,proto3" json:"done,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WatchRunResponse) Reset() {
+	*x = WatchRunResponse{}
+	mi := &file_creto_v1_sandbox_delivery_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WatchRunResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WatchRunResponse) ProtoMessage() {}
+
+func (x *WatchRunResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_sandbox_delivery_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WatchRunResponse.ProtoReflect.Descriptor instead.
+func (*WatchRunResponse) Descriptor() ([]byte, []int) {
+	return file_creto_v1_sandbox_delivery_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *WatchRunResponse) GetDone() bool {
+	if x != nil {
+		return x.Done
+	}
+	return false
+}
+
 type FinishRunRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Tenant []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
@@ -352,7 +457,7 @@ type FinishRunRequest struct {
 
 func (x *FinishRunRequest) Reset() {
 	*x = FinishRunRequest{}
-	mi := &file_creto_v1_sandbox_delivery_proto_msgTypes[3]
+	mi := &file_creto_v1_sandbox_delivery_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -364,7 +469,7 @@ func (x *FinishRunRequest) String() string {
 func (*FinishRunRequest) ProtoMessage() {}
 
 func (x *FinishRunRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_sandbox_delivery_proto_msgTypes[3]
+	mi := &file_creto_v1_sandbox_delivery_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -377,7 +482,7 @@ func (x *FinishRunRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishRunRequest.ProtoReflect.Descriptor instead.
 func (*FinishRunRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_sandbox_delivery_proto_rawDescGZIP(), []int{3}
+	return file_creto_v1_sandbox_delivery_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *FinishRunRequest) GetTenant() []byte {
@@ -440,7 +545,7 @@ type FinishRunResponse struct {
 
 func (x *FinishRunResponse) Reset() {
 	*x = FinishRunResponse{}
-	mi := &file_creto_v1_sandbox_delivery_proto_msgTypes[4]
+	mi := &file_creto_v1_sandbox_delivery_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -452,7 +557,7 @@ func (x *FinishRunResponse) String() string {
 func (*FinishRunResponse) ProtoMessage() {}
 
 func (x *FinishRunResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_sandbox_delivery_proto_msgTypes[4]
+	mi := &file_creto_v1_sandbox_delivery_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -465,7 +570,7 @@ func (x *FinishRunResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishRunResponse.ProtoReflect.Descriptor instead.
 func (*FinishRunResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_sandbox_delivery_proto_rawDescGZIP(), []int{4}
+	return file_creto_v1_sandbox_delivery_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *FinishRunResponse) GetDone() bool {
@@ -522,7 +627,7 @@ type FailRunRequest struct {
 
 func (x *FailRunRequest) Reset() {
 	*x = FailRunRequest{}
-	mi := &file_creto_v1_sandbox_delivery_proto_msgTypes[5]
+	mi := &file_creto_v1_sandbox_delivery_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -534,7 +639,7 @@ func (x *FailRunRequest) String() string {
 func (*FailRunRequest) ProtoMessage() {}
 
 func (x *FailRunRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_sandbox_delivery_proto_msgTypes[5]
+	mi := &file_creto_v1_sandbox_delivery_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -547,7 +652,7 @@ func (x *FailRunRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailRunRequest.ProtoReflect.Descriptor instead.
 func (*FailRunRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_sandbox_delivery_proto_rawDescGZIP(), []int{5}
+	return file_creto_v1_sandbox_delivery_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *FailRunRequest) GetTenant() []byte {
@@ -579,7 +684,7 @@ type FailRunResponse struct {
 
 func (x *FailRunResponse) Reset() {
 	*x = FailRunResponse{}
-	mi := &file_creto_v1_sandbox_delivery_proto_msgTypes[6]
+	mi := &file_creto_v1_sandbox_delivery_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -591,7 +696,7 @@ func (x *FailRunResponse) String() string {
 func (*FailRunResponse) ProtoMessage() {}
 
 func (x *FailRunResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_sandbox_delivery_proto_msgTypes[6]
+	mi := &file_creto_v1_sandbox_delivery_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -604,7 +709,7 @@ func (x *FailRunResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailRunResponse.ProtoReflect.Descriptor instead.
 func (*FailRunResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_sandbox_delivery_proto_rawDescGZIP(), []int{6}
+	return file_creto_v1_sandbox_delivery_proto_rawDescGZIP(), []int{8}
 }
 
 var File_creto_v1_sandbox_delivery_proto protoreflect.FileDescriptor
@@ -639,7 +744,13 @@ const file_creto_v1_sandbox_delivery_proto_rawDesc = "" +
 	"\anotices\x18\x04 \x03(\tR\anotices\x12(\n" +
 	"\x05facts\x18\x05 \x01(\v2\x12.creto.v1.RunFactsR\x05facts\x12\x14\n" +
 	"\x05start\x18\x06 \x01(\tR\x05start\x12\x16\n" +
-	"\x06review\x18\a \x01(\rR\x06review\"\xe2\x01\n" +
+	"\x06review\x18\a \x01(\rR\x06review\"s\n" +
+	"\x0fWatchRunRequest\x12\x1f\n" +
+	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12\x14\n" +
+	"\x05claim\x18\x02 \x01(\x04R\x05claim\x12)\n" +
+	"\tdirectory\x18\x03 \x01(\tB\v\xbaH\br\x06(\x80 :\x01/R\tdirectory\"&\n" +
+	"\x10WatchRunResponse\x12\x12\n" +
+	"\x04done\x18\x01 \x01(\bR\x04done\"\xe2\x01\n" +
 	"\x10FinishRunRequest\x12\x1f\n" +
 	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12\x14\n" +
 	"\x05claim\x18\x02 \x01(\x04R\x05claim\x12\x1c\n" +
@@ -658,9 +769,10 @@ const file_creto_v1_sandbox_delivery_proto_rawDesc = "" +
 	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12\x14\n" +
 	"\x05claim\x18\x02 \x01(\x04R\x05claim\x12\x1d\n" +
 	"\x05cause\x18\x03 \x01(\tB\a\xbaH\x04r\x02( R\x05cause\"\x11\n" +
-	"\x0fFailRunResponse2\xdd\x01\n" +
+	"\x0fFailRunResponse2\xa0\x02\n" +
 	"\x12RunDeliveryService\x12A\n" +
-	"\bBeginRun\x12\x19.creto.v1.BeginRunRequest\x1a\x1a.creto.v1.BeginRunResponse\x12D\n" +
+	"\bBeginRun\x12\x19.creto.v1.BeginRunRequest\x1a\x1a.creto.v1.BeginRunResponse\x12A\n" +
+	"\bWatchRun\x12\x19.creto.v1.WatchRunRequest\x1a\x1a.creto.v1.WatchRunResponse\x12D\n" +
 	"\tFinishRun\x12\x1a.creto.v1.FinishRunRequest\x1a\x1b.creto.v1.FinishRunResponse\x12>\n" +
 	"\aFailRun\x12\x18.creto.v1.FailRunRequest\x1a\x19.creto.v1.FailRunResponseB7Z5github.com/creto-systems/creto/proto/creto/v1;cretov1b\x06proto3"
 
@@ -676,28 +788,32 @@ func file_creto_v1_sandbox_delivery_proto_rawDescGZIP() []byte {
 	return file_creto_v1_sandbox_delivery_proto_rawDescData
 }
 
-var file_creto_v1_sandbox_delivery_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
+var file_creto_v1_sandbox_delivery_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
 var file_creto_v1_sandbox_delivery_proto_goTypes = []any{
 	(*RunFacts)(nil),          // 0: creto.v1.RunFacts
 	(*BeginRunRequest)(nil),   // 1: creto.v1.BeginRunRequest
 	(*BeginRunResponse)(nil),  // 2: creto.v1.BeginRunResponse
-	(*FinishRunRequest)(nil),  // 3: creto.v1.FinishRunRequest
-	(*FinishRunResponse)(nil), // 4: creto.v1.FinishRunResponse
-	(*FailRunRequest)(nil),    // 5: creto.v1.FailRunRequest
-	(*FailRunResponse)(nil),   // 6: creto.v1.FailRunResponse
+	(*WatchRunRequest)(nil),   // 3: creto.v1.WatchRunRequest
+	(*WatchRunResponse)(nil),  // 4: creto.v1.WatchRunResponse
+	(*FinishRunRequest)(nil),  // 5: creto.v1.FinishRunRequest
+	(*FinishRunResponse)(nil), // 6: creto.v1.FinishRunResponse
+	(*FailRunRequest)(nil),    // 7: creto.v1.FailRunRequest
+	(*FailRunResponse)(nil),   // 8: creto.v1.FailRunResponse
 }
 var file_creto_v1_sandbox_delivery_proto_depIdxs = []int32{
 	0, // 0: creto.v1.BeginRunRequest.facts:type_name -> creto.v1.RunFacts
 	0, // 1: creto.v1.BeginRunResponse.facts:type_name -> creto.v1.RunFacts
 	0, // 2: creto.v1.FinishRunRequest.facts:type_name -> creto.v1.RunFacts
 	1, // 3: creto.v1.RunDeliveryService.BeginRun:input_type -> creto.v1.BeginRunRequest
-	3, // 4: creto.v1.RunDeliveryService.FinishRun:input_type -> creto.v1.FinishRunRequest
-	5, // 5: creto.v1.RunDeliveryService.FailRun:input_type -> creto.v1.FailRunRequest
-	2, // 6: creto.v1.RunDeliveryService.BeginRun:output_type -> creto.v1.BeginRunResponse
-	4, // 7: creto.v1.RunDeliveryService.FinishRun:output_type -> creto.v1.FinishRunResponse
-	6, // 8: creto.v1.RunDeliveryService.FailRun:output_type -> creto.v1.FailRunResponse
-	6, // [6:9] is the sub-list for method output_type
-	3, // [3:6] is the sub-list for method input_type
+	3, // 4: creto.v1.RunDeliveryService.WatchRun:input_type -> creto.v1.WatchRunRequest
+	5, // 5: creto.v1.RunDeliveryService.FinishRun:input_type -> creto.v1.FinishRunRequest
+	7, // 6: creto.v1.RunDeliveryService.FailRun:input_type -> creto.v1.FailRunRequest
+	2, // 7: creto.v1.RunDeliveryService.BeginRun:output_type -> creto.v1.BeginRunResponse
+	4, // 8: creto.v1.RunDeliveryService.WatchRun:output_type -> creto.v1.WatchRunResponse
+	6, // 9: creto.v1.RunDeliveryService.FinishRun:output_type -> creto.v1.FinishRunResponse
+	8, // 10: creto.v1.RunDeliveryService.FailRun:output_type -> creto.v1.FailRunResponse
+	7, // [7:11] is the sub-list for method output_type
+	3, // [3:7] is the sub-list for method input_type
 	3, // [3:3] is the sub-list for extension type_name
 	3, // [3:3] is the sub-list for extension extendee
 	0, // [0:3] is the sub-list for field type_name
@@ -714,7 +830,7 @@ func file_creto_v1_sandbox_delivery_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_creto_v1_sandbox_delivery_proto_rawDesc), len(file_creto_v1_sandbox_delivery_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   7,
+			NumMessages:   9,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -20,6 +20,7 @@ const _ = grpc.SupportPackageIsVersion9
 
 const (
 	RunDeliveryService_BeginRun_FullMethodName  = "/creto.v1.RunDeliveryService/BeginRun"
+	RunDeliveryService_WatchRun_FullMethodName  = "/creto.v1.RunDeliveryService/WatchRun"
 	RunDeliveryService_FinishRun_FullMethodName = "/creto.v1.RunDeliveryService/FinishRun"
 	RunDeliveryService_FailRun_FullMethodName   = "/creto.v1.RunDeliveryService/FailRun"
 )
@@ -34,6 +35,9 @@ const (
 type RunDeliveryServiceClient interface {
 	// BeginRun reads and records the task. The run must have cloned its repository.
 	BeginRun(ctx context.Context, in *BeginRunRequest, opts ...grpc.CallOption) (*BeginRunResponse, error)
+	// WatchRun notes the state of the run's working directory. From then on, the node saves the work in
+	// it every two minutes and at the run's end. Call it just before the program starts.
+	WatchRun(ctx context.Context, in *WatchRunRequest, opts ...grpc.CallOption) (*WatchRunResponse, error)
 	// FinishRun ends the run's model calls, pushes its work, opens its pull request, and sends the
 	// pushes that wait once they are approved. Without delivery, it does only the first.
 	FinishRun(ctx context.Context, in *FinishRunRequest, opts ...grpc.CallOption) (*FinishRunResponse, error)
@@ -53,6 +57,16 @@ func (c *runDeliveryServiceClient) BeginRun(ctx context.Context, in *BeginRunReq
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(BeginRunResponse)
 	err := c.cc.Invoke(ctx, RunDeliveryService_BeginRun_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *runDeliveryServiceClient) WatchRun(ctx context.Context, in *WatchRunRequest, opts ...grpc.CallOption) (*WatchRunResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(WatchRunResponse)
+	err := c.cc.Invoke(ctx, RunDeliveryService_WatchRun_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -89,6 +103,9 @@ func (c *runDeliveryServiceClient) FailRun(ctx context.Context, in *FailRunReque
 type RunDeliveryServiceServer interface {
 	// BeginRun reads and records the task. The run must have cloned its repository.
 	BeginRun(context.Context, *BeginRunRequest) (*BeginRunResponse, error)
+	// WatchRun notes the state of the run's working directory. From then on, the node saves the work in
+	// it every two minutes and at the run's end. Call it just before the program starts.
+	WatchRun(context.Context, *WatchRunRequest) (*WatchRunResponse, error)
 	// FinishRun ends the run's model calls, pushes its work, opens its pull request, and sends the
 	// pushes that wait once they are approved. Without delivery, it does only the first.
 	FinishRun(context.Context, *FinishRunRequest) (*FinishRunResponse, error)
@@ -106,6 +123,9 @@ type UnimplementedRunDeliveryServiceServer struct{}
 
 func (UnimplementedRunDeliveryServiceServer) BeginRun(context.Context, *BeginRunRequest) (*BeginRunResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method BeginRun not implemented")
+}
+func (UnimplementedRunDeliveryServiceServer) WatchRun(context.Context, *WatchRunRequest) (*WatchRunResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method WatchRun not implemented")
 }
 func (UnimplementedRunDeliveryServiceServer) FinishRun(context.Context, *FinishRunRequest) (*FinishRunResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method FinishRun not implemented")
@@ -148,6 +168,24 @@ func _RunDeliveryService_BeginRun_Handler(srv interface{}, ctx context.Context, 
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(RunDeliveryServiceServer).BeginRun(ctx, req.(*BeginRunRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _RunDeliveryService_WatchRun_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(WatchRunRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(RunDeliveryServiceServer).WatchRun(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: RunDeliveryService_WatchRun_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(RunDeliveryServiceServer).WatchRun(ctx, req.(*WatchRunRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -198,6 +236,10 @@ var RunDeliveryService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "BeginRun",
 			Handler:    _RunDeliveryService_BeginRun_Handler,
+		},
+		{
+			MethodName: "WatchRun",
+			Handler:    _RunDeliveryService_WatchRun_Handler,
 		},
 		{
 			MethodName: "FinishRun",

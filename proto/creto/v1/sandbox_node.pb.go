@@ -963,6 +963,145 @@ func (x *ApproveEgressResponse) GetState() string {
 	return ""
 }
 
+type WriteRunWorkRequest struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Tenant []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Claim  uint64                 `protobuf:"varint,2,opt,name=claim,proto3" json:"claim,omitempty"`
+	// As in SavedWork.
+	Sequence uint64 `protobuf:"varint,3,opt,name=sequence,proto3" json:"sequence,omitempty"`
+	Part     uint32 `protobuf:"varint,4,opt,name=part,proto3" json:"part,omitempty"`
+	// Each part but the last has 1 MiB. A save without any data says that there is no work to keep.
+	Data []byte `protobuf:"bytes,5,opt,name=data,proto3" json:"data,omitempty"`
+	// The last part completes the save, and says what it is.
+	Last          bool `protobuf:"varint,6,opt,name=last,proto3" json:"last,omitempty"`
+	Final         bool `protobuf:"varint,7,opt,name=final,proto3" json:"final,omitempty"`
+	Incomplete    bool `protobuf:"varint,8,opt,name=incomplete,proto3" json:"incomplete,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WriteRunWorkRequest) Reset() {
+	*x = WriteRunWorkRequest{}
+	mi := &file_creto_v1_sandbox_node_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WriteRunWorkRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WriteRunWorkRequest) ProtoMessage() {}
+
+func (x *WriteRunWorkRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_sandbox_node_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WriteRunWorkRequest.ProtoReflect.Descriptor instead.
+func (*WriteRunWorkRequest) Descriptor() ([]byte, []int) {
+	return file_creto_v1_sandbox_node_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *WriteRunWorkRequest) GetTenant() []byte {
+	if x != nil {
+		return x.Tenant
+	}
+	return nil
+}
+
+func (x *WriteRunWorkRequest) GetClaim() uint64 {
+	if x != nil {
+		return x.Claim
+	}
+	return 0
+}
+
+func (x *WriteRunWorkRequest) GetSequence() uint64 {
+	if x != nil {
+		return x.Sequence
+	}
+	return 0
+}
+
+func (x *WriteRunWorkRequest) GetPart() uint32 {
+	if x != nil {
+		return x.Part
+	}
+	return 0
+}
+
+func (x *WriteRunWorkRequest) GetData() []byte {
+	if x != nil {
+		return x.Data
+	}
+	return nil
+}
+
+func (x *WriteRunWorkRequest) GetLast() bool {
+	if x != nil {
+		return x.Last
+	}
+	return false
+}
+
+func (x *WriteRunWorkRequest) GetFinal() bool {
+	if x != nil {
+		return x.Final
+	}
+	return false
+}
+
+func (x *WriteRunWorkRequest) GetIncomplete() bool {
+	if x != nil {
+		return x.Incomplete
+	}
+	return false
+}
+
+type WriteRunWorkResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WriteRunWorkResponse) Reset() {
+	*x = WriteRunWorkResponse{}
+	mi := &file_creto_v1_sandbox_node_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WriteRunWorkResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WriteRunWorkResponse) ProtoMessage() {}
+
+func (x *WriteRunWorkResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_sandbox_node_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WriteRunWorkResponse.ProtoReflect.Descriptor instead.
+func (*WriteRunWorkResponse) Descriptor() ([]byte, []int) {
+	return file_creto_v1_sandbox_node_proto_rawDescGZIP(), []int{14}
+}
+
 var File_creto_v1_sandbox_node_proto protoreflect.FileDescriptor
 
 const file_creto_v1_sandbox_node_proto_rawDesc = "" +
@@ -1041,11 +1180,24 @@ const file_creto_v1_sandbox_node_proto_rawDesc = "" +
 	"\bapproved\x18\x01 \x01(\bR\bapproved\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x02 \x01(\x04R\trequestId\x12\x14\n" +
-	"\x05state\x18\x03 \x01(\tR\x05state2\xfc\x01\n" +
+	"\x05state\x18\x03 \x01(\tR\x05state\"\xee\x01\n" +
+	"\x13WriteRunWorkRequest\x12\x1f\n" +
+	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12\x14\n" +
+	"\x05claim\x18\x02 \x01(\x04R\x05claim\x12#\n" +
+	"\bsequence\x18\x03 \x01(\x04B\a\xbaH\x042\x02 \x00R\bsequence\x12\x12\n" +
+	"\x04part\x18\x04 \x01(\rR\x04part\x12\x1d\n" +
+	"\x04data\x18\x05 \x01(\fB\t\xbaH\x06z\x04\x18\x80\x80@R\x04data\x12\x12\n" +
+	"\x04last\x18\x06 \x01(\bR\x04last\x12\x14\n" +
+	"\x05final\x18\a \x01(\bR\x05final\x12\x1e\n" +
+	"\n" +
+	"incomplete\x18\b \x01(\bR\n" +
+	"incomplete\"\x16\n" +
+	"\x14WriteRunWorkResponse2\xcb\x02\n" +
 	"\x12SandboxNodeService\x12S\n" +
 	"\x0eOfferSandboxes\x12\x1f.creto.v1.OfferSandboxesRequest\x1a .creto.v1.OfferSandboxesResponse\x12?\n" +
 	"\x06Attach\x12\x17.creto.v1.AttachRequest\x1a\x18.creto.v1.AttachResponse(\x010\x01\x12P\n" +
-	"\rApproveEgress\x12\x1e.creto.v1.ApproveEgressRequest\x1a\x1f.creto.v1.ApproveEgressResponseB7Z5github.com/creto-systems/creto/proto/creto/v1;cretov1b\x06proto3"
+	"\rApproveEgress\x12\x1e.creto.v1.ApproveEgressRequest\x1a\x1f.creto.v1.ApproveEgressResponse\x12M\n" +
+	"\fWriteRunWork\x12\x1d.creto.v1.WriteRunWorkRequest\x1a\x1e.creto.v1.WriteRunWorkResponseB7Z5github.com/creto-systems/creto/proto/creto/v1;cretov1b\x06proto3"
 
 var (
 	file_creto_v1_sandbox_node_proto_rawDescOnce sync.Once
@@ -1059,7 +1211,7 @@ func file_creto_v1_sandbox_node_proto_rawDescGZIP() []byte {
 	return file_creto_v1_sandbox_node_proto_rawDescData
 }
 
-var file_creto_v1_sandbox_node_proto_msgTypes = make([]protoimpl.MessageInfo, 13)
+var file_creto_v1_sandbox_node_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
 var file_creto_v1_sandbox_node_proto_goTypes = []any{
 	(*OfferSandboxesRequest)(nil),  // 0: creto.v1.OfferSandboxesRequest
 	(*OfferSandboxesResponse)(nil), // 1: creto.v1.OfferSandboxesResponse
@@ -1074,10 +1226,12 @@ var file_creto_v1_sandbox_node_proto_goTypes = []any{
 	(*SandboxAssignment)(nil),      // 10: creto.v1.SandboxAssignment
 	(*ApproveEgressRequest)(nil),   // 11: creto.v1.ApproveEgressRequest
 	(*ApproveEgressResponse)(nil),  // 12: creto.v1.ApproveEgressResponse
-	(*Envelope)(nil),               // 13: creto.v1.Envelope
+	(*WriteRunWorkRequest)(nil),    // 13: creto.v1.WriteRunWorkRequest
+	(*WriteRunWorkResponse)(nil),   // 14: creto.v1.WriteRunWorkResponse
+	(*Envelope)(nil),               // 15: creto.v1.Envelope
 }
 var file_creto_v1_sandbox_node_proto_depIdxs = []int32{
-	13, // 0: creto.v1.OfferSandboxesRequest.envelope:type_name -> creto.v1.Envelope
+	15, // 0: creto.v1.OfferSandboxesRequest.envelope:type_name -> creto.v1.Envelope
 	4,  // 1: creto.v1.AttachRequest.pools:type_name -> creto.v1.NodePools
 	7,  // 2: creto.v1.AttachRequest.reply:type_name -> creto.v1.RelayedReply
 	8,  // 3: creto.v1.AttachResponse.state:type_name -> creto.v1.NodeState
@@ -1088,11 +1242,13 @@ var file_creto_v1_sandbox_node_proto_depIdxs = []int32{
 	0,  // 8: creto.v1.SandboxNodeService.OfferSandboxes:input_type -> creto.v1.OfferSandboxesRequest
 	2,  // 9: creto.v1.SandboxNodeService.Attach:input_type -> creto.v1.AttachRequest
 	11, // 10: creto.v1.SandboxNodeService.ApproveEgress:input_type -> creto.v1.ApproveEgressRequest
-	1,  // 11: creto.v1.SandboxNodeService.OfferSandboxes:output_type -> creto.v1.OfferSandboxesResponse
-	3,  // 12: creto.v1.SandboxNodeService.Attach:output_type -> creto.v1.AttachResponse
-	12, // 13: creto.v1.SandboxNodeService.ApproveEgress:output_type -> creto.v1.ApproveEgressResponse
-	11, // [11:14] is the sub-list for method output_type
-	8,  // [8:11] is the sub-list for method input_type
+	13, // 11: creto.v1.SandboxNodeService.WriteRunWork:input_type -> creto.v1.WriteRunWorkRequest
+	1,  // 12: creto.v1.SandboxNodeService.OfferSandboxes:output_type -> creto.v1.OfferSandboxesResponse
+	3,  // 13: creto.v1.SandboxNodeService.Attach:output_type -> creto.v1.AttachResponse
+	12, // 14: creto.v1.SandboxNodeService.ApproveEgress:output_type -> creto.v1.ApproveEgressResponse
+	14, // 15: creto.v1.SandboxNodeService.WriteRunWork:output_type -> creto.v1.WriteRunWorkResponse
+	12, // [12:16] is the sub-list for method output_type
+	8,  // [8:12] is the sub-list for method input_type
 	8,  // [8:8] is the sub-list for extension type_name
 	8,  // [8:8] is the sub-list for extension extendee
 	0,  // [0:8] is the sub-list for field type_name
@@ -1119,7 +1275,7 @@ func file_creto_v1_sandbox_node_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_creto_v1_sandbox_node_proto_rawDesc), len(file_creto_v1_sandbox_node_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   13,
+			NumMessages:   15,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -22,6 +22,7 @@ const (
 	SandboxNodeService_OfferSandboxes_FullMethodName = "/creto.v1.SandboxNodeService/OfferSandboxes"
 	SandboxNodeService_Attach_FullMethodName         = "/creto.v1.SandboxNodeService/Attach"
 	SandboxNodeService_ApproveEgress_FullMethodName  = "/creto.v1.SandboxNodeService/ApproveEgress"
+	SandboxNodeService_WriteRunWork_FullMethodName   = "/creto.v1.SandboxNodeService/WriteRunWork"
 )
 
 // SandboxNodeServiceClient is the client API for SandboxNodeService service.
@@ -39,6 +40,9 @@ type SandboxNodeServiceClient interface {
 	// ApproveEgress asks for approval of an egress action in the name of a sandbox's agent.
 	// The node also presents the sandbox's token for actions.
 	ApproveEgress(ctx context.Context, in *ApproveEgressRequest, opts ...grpc.CallOption) (*ApproveEgressResponse, error)
+	// WriteRunWork stores one part of a run's saved work on this server. The node sends the parts in
+	// order, to every server. A call can be repeated.
+	WriteRunWork(ctx context.Context, in *WriteRunWorkRequest, opts ...grpc.CallOption) (*WriteRunWorkResponse, error)
 }
 
 type sandboxNodeServiceClient struct {
@@ -82,6 +86,16 @@ func (c *sandboxNodeServiceClient) ApproveEgress(ctx context.Context, in *Approv
 	return out, nil
 }
 
+func (c *sandboxNodeServiceClient) WriteRunWork(ctx context.Context, in *WriteRunWorkRequest, opts ...grpc.CallOption) (*WriteRunWorkResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(WriteRunWorkResponse)
+	err := c.cc.Invoke(ctx, SandboxNodeService_WriteRunWork_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // SandboxNodeServiceServer is the server API for SandboxNodeService service.
 // All implementations must embed UnimplementedSandboxNodeServiceServer
 // for forward compatibility.
@@ -97,6 +111,9 @@ type SandboxNodeServiceServer interface {
 	// ApproveEgress asks for approval of an egress action in the name of a sandbox's agent.
 	// The node also presents the sandbox's token for actions.
 	ApproveEgress(context.Context, *ApproveEgressRequest) (*ApproveEgressResponse, error)
+	// WriteRunWork stores one part of a run's saved work on this server. The node sends the parts in
+	// order, to every server. A call can be repeated.
+	WriteRunWork(context.Context, *WriteRunWorkRequest) (*WriteRunWorkResponse, error)
 	mustEmbedUnimplementedSandboxNodeServiceServer()
 }
 
@@ -115,6 +132,9 @@ func (UnimplementedSandboxNodeServiceServer) Attach(grpc.BidiStreamingServer[Att
 }
 func (UnimplementedSandboxNodeServiceServer) ApproveEgress(context.Context, *ApproveEgressRequest) (*ApproveEgressResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ApproveEgress not implemented")
+}
+func (UnimplementedSandboxNodeServiceServer) WriteRunWork(context.Context, *WriteRunWorkRequest) (*WriteRunWorkResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method WriteRunWork not implemented")
 }
 func (UnimplementedSandboxNodeServiceServer) mustEmbedUnimplementedSandboxNodeServiceServer() {}
 func (UnimplementedSandboxNodeServiceServer) testEmbeddedByValue()                            {}
@@ -180,6 +200,24 @@ func _SandboxNodeService_ApproveEgress_Handler(srv interface{}, ctx context.Cont
 	return interceptor(ctx, in, info, handler)
 }
 
+func _SandboxNodeService_WriteRunWork_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(WriteRunWorkRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(SandboxNodeServiceServer).WriteRunWork(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: SandboxNodeService_WriteRunWork_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(SandboxNodeServiceServer).WriteRunWork(ctx, req.(*WriteRunWorkRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // SandboxNodeService_ServiceDesc is the grpc.ServiceDesc for SandboxNodeService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -194,6 +232,10 @@ var SandboxNodeService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ApproveEgress",
 			Handler:    _SandboxNodeService_ApproveEgress_Handler,
+		},
+		{
+			MethodName: "WriteRunWork",
+			Handler:    _SandboxNodeService_WriteRunWork_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

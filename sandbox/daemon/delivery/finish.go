@@ -21,7 +21,7 @@ const (
 	// abandonTime is how long a run that has lost its command may take to save its work.
 	abandonTime = 2 * time.Minute
 	// spareTime is how long delivery may go on after the run's timeout. The sandbox lasts two minutes
-	// more, in which the command saves what did not arrive.
+	// more, for the command's download.
 	spareTime = 3 * time.Minute
 )
 
@@ -47,7 +47,7 @@ func (r *Run) Finish(req *cretov1.FinishRunRequest) *cretov1.FinishRunResponse {
 	return resp
 }
 
-// Abandon saves the work of a run whose command is gone, if it asked for that. It waits for no approval.
+// Abandon pushes the work of a run whose command is gone, if it asked for that. It waits for no approval.
 func (r *Run) Abandon() {
 	r.stopWaiting()
 	r.mu.Lock()
@@ -91,6 +91,9 @@ func (r *Run) finisher(t *task, req *cretov1.FinishRunRequest) func() (runspec.R
 		defer cancel()
 		f := &finisher{Run: r, task: t, waiting: waiting, result: runspec.Result{Sandbox: r.Claim, Template: r.Template}}
 		f.finish(ctx, req.GetSucceeded(), req.GetAnswer())
+		r.mu.Lock()
+		r.delivered = len(f.result.Undelivered) == 0
+		r.mu.Unlock()
 		if err := f.act(r.alive, kind.ActionResult, f.result, 0, nil); err != nil {
 			f.notify("the ledger did not record the run's result: %v", err)
 		}

@@ -1,14 +1,11 @@
 package delivery
 
 import (
-	"cmp"
 	"context"
 	"crypto/sha1"
 	"crypto/sha256"
 	"errors"
 	"fmt"
-	"io"
-	"io/fs"
 	"maps"
 	"math/rand/v2"
 	"net/url"
@@ -25,6 +22,7 @@ import (
 	"github.com/creto-systems/creto/sandbox/daemon/forge"
 	"github.com/creto-systems/creto/sandbox/daemon/guest"
 	"github.com/creto-systems/creto/sandbox/savedwork"
+	"github.com/creto-systems/creto/sandbox/savedwork/savedworktest"
 	"github.com/creto-systems/creto/test/fakes/githost"
 	"github.com/creto-systems/creto/test/lane"
 )
@@ -102,29 +100,11 @@ func (w *world) sh(dir, text string) string {
 	return strings.TrimSpace(string(must(out, err)))
 }
 
-// Exec and the methods after it implement Sandbox, savedwork.Sandbox and Actions.
+// Exec and the methods after it implement Sandbox and Actions.
 func (w *world) Exec(ctx context.Context, c guest.Command) (int, error) {
 	cmd := w.command(ctx, c.Dir, c.Args...)
 	cmd.Env, cmd.Stdout, cmd.Stderr = append(cmd.Env, c.Env...), c.Stdout, c.Stderr
 	return exitCode(cmd.Run())
-}
-
-func (w *world) Git(ctx context.Context, c savedwork.Command) (int, error) {
-	cmd := w.command(ctx, c.Dir, append([]string{"git"}, c.Args...)...)
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = c.Stdin, c.Stdout, c.Stderr
-	for name, value := range c.Env {
-		cmd.Env = append(cmd.Env, name+"="+value)
-	}
-	return exitCode(cmd.Run())
-}
-
-func (*world) Upload(_ context.Context, path string, r io.Reader, mode fs.FileMode) error {
-	return os.WriteFile(path, must(io.ReadAll(r)), mode)
-}
-
-func (*world) Download(_ context.Context, path string, w io.Writer) error {
-	_, err := w.Write(must(os.ReadFile(path)))
-	return err
 }
 
 func (*world) Exists(_ context.Context, path string) (bool, error) {
@@ -187,8 +167,9 @@ func play(t *testing.T, q sequence, seen map[string]int) (found *finding) {
 	run := New(alive, Config{Claim: 7, Sandbox: w, Actions: w})
 	run.Cloned(Clone{URL: w.host.URL + "/app.git", Dir: s.dir})
 	w.host.watch(run)
-	saving := savedwork.Options{MakeDir: func() (string, error) { return os.MkdirTemp(root, "saved") }}
-	clone := must(savedwork.Watch(alive, w, w.host.URL+"/app.git", s.dir, w.home, ""))
+	workspace := must(savedwork.Watch(alive, savedwork.Config{
+		Sandbox: savedworktest.Sandbox(w.command(alive, "", "git").Env), Dir: s.dir, Scratch: w.home, Cloned: true,
+	}))
 	if q.flag != noDelivery {
 		s.own = await(func() (*cretov1.BeginRunResponse, error) {
 			return run.Begin(&cretov1.BeginRunRequest{Deliver: true, PullRequest: q.flag == pullRequest, Command: secretCommand, Facts: secretFacts})
@@ -212,8 +193,11 @@ func play(t *testing.T, q sequence, seen map[string]int) (found *finding) {
 			return run.Finish(&cretov1.FinishRunRequest{Succeeded: true, Answer: secretAnswer, Facts: secretFacts}), nil
 		})
 	}
-	saving.Incomplete = len(o.response.GetUndelivered()) > 0
-	o.saved = cmp.Or(must(clone.Save(alive, saving)).Dir, filepath.Join(root, "nothing"))
+	var store savedworktest.Store
+	saving := run.SaveOptions()
+	saving.Open, o.saved = store.Open, filepath.Join(root, "saved")
+	must(0, workspace.Save(alive, saving))
+	must(store.Unpack(o.saved))
 	w.host.fail(healthy)
 	seen[q.flag]++
 	seen[q.fault]++

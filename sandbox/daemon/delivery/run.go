@@ -104,6 +104,7 @@ type Run struct {
 	latest      string            // the last of those commits
 	created     []string          // those of the refs that the run has created
 	kept        []string          // the branches that this package has pushed
+	delivered   bool              // Finish has delivered all that it was to
 	finishAsked bool              // the command has called Finish
 	denied      bool              // a person has denied a push, so Creto sends no more
 	retryUntil  time.Time         // when the run stops repeating failed pushes; zero while they succeed

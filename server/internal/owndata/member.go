@@ -85,8 +85,9 @@ var memberRules = map[string]rule[*Member]{
 	cretov1.SandboxService_GetSandbox_FullMethodName:                typed((*Member).getSandbox),
 	cretov1.SandboxSessionService_ListSandboxSamples_FullMethodName: typed((*Member).getSandbox),
 
-	cretov1.RunService_ListRuns_FullMethodName: filtered[*Member], // by the handler
-	cretov1.RunService_GetRun_FullMethodName:   filtered[*Member], // by the handler
+	cretov1.RunService_ListRuns_FullMethodName:    filtered[*Member], // by the handler
+	cretov1.RunService_GetRun_FullMethodName:      filtered[*Member], // by the handler
+	cretov1.RunService_ReadRunWork_FullMethodName: filtered[*Member], // by the handler
 }
 
 // Authorize implements [Viewer].

@@ -76,8 +76,9 @@ var rules = map[string]rule[Owner]{
 	cretov1.SandboxSessionService_ListSandboxSamples_FullMethodName:   typed(Owner.getSandbox),
 	cretov1.SandboxSessionService_ListSandboxTemplates_FullMethodName: nil,
 
-	cretov1.RunService_ListRuns_FullMethodName: filtered[Owner], // by the handler
-	cretov1.RunService_GetRun_FullMethodName:   filtered[Owner], // by the handler
+	cretov1.RunService_ListRuns_FullMethodName:    filtered[Owner], // by the handler
+	cretov1.RunService_GetRun_FullMethodName:      filtered[Owner], // by the handler
+	cretov1.RunService_ReadRunWork_FullMethodName: filtered[Owner], // by the handler
 }
 
 // Allows reports whether the agent role can call a gRPC method at all.

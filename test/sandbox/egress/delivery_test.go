@@ -45,7 +45,7 @@ type deliveryTest struct {
 // A runResult is what `creto run -o json` has printed.
 type runResult struct {
 	Branch    string
-	SavedWork string `json:"saved_work"`
+	WorkSaved bool `json:"work_saved"`
 	stderr    string
 	code      int
 }
@@ -54,7 +54,6 @@ type runResult struct {
 func (d *deliveryTest) start(script string, flags ...string) <-chan runResult {
 	args := []string{"run", "--agent", d.agent.Name, "--sandbox", sandboxtest.Template, "--secret", "git-token", "--repo", d.url, "--wait", "-o", "json"}
 	cmd := d.cluster.Command(d.Context(), slices.Concat(args, flags, []string{"--", "sh", "-ec", script})...)
-	cmd.Env = append(cmd.Env, "XDG_STATE_HOME="+d.TempDir())
 	ended := make(chan runResult, 1)
 	go func() {
 		var stderr strings.Builder
@@ -76,11 +75,29 @@ func (d *deliveryTest) want(r runResult, code int, texts ...string) runResult {
 	return r
 }
 
+func (r runResult) id() string {
+	return regexp.MustCompile(`creto: run (\d+)`).FindStringSubmatch(r.stderr)[1]
+}
+
+// restore fetches a run's saved work, and puts its refs below refs/restored/ on the host. It returns the
+// directory and what the command says.
+func (d *deliveryTest) restore(id string) (dir, text string) {
+	d.Helper()
+	dir = filepath.Join(d.TempDir(), "saved")
+	out, err := d.cluster.Command(d.Context(), "sandbox", "fetch", id, dir, "--agent", d.agent.Name).CombinedOutput()
+	if err != nil {
+		d.Fatalf("fetch the work of run %s: %v\n%s", id, err, out)
+	}
+	if bundle := filepath.Join(dir, "work.bundle"); strings.Contains(string(out), bundle) {
+		d.host.Git(d.name, "fetch", bundle, "+refs/saved/*:refs/restored/*")
+	}
+	return dir, string(out)
+}
+
 // wantRecord checks that the ledger shows a run as failed, and why.
 func (d *deliveryTest) wantRecord(r runResult, text string) {
 	d.Helper()
-	id := regexp.MustCompile(`creto: run (\d+)`).FindStringSubmatch(r.stderr)[1]
-	got := d.cluster.Run(d, "sandbox", "show", id, "--agent", d.agent.Name, "-o", "json")
+	got := d.cluster.Run(d, "sandbox", "show", r.id(), "--agent", d.agent.Name, "-o", "json")
 	if !strings.Contains(got, `"state": "failed"`) || !strings.Contains(got, text) {
 		d.Errorf("got %s, want a failed run and %q", got, text)
 	}
@@ -194,13 +211,13 @@ func (d *deliveryTest) denyFinding(finding string) {
 
 // Saving runs git after the program, and must not change the exit code or the record.
 func testNoDelivery(d *deliveryTest) {
-	r := d.want(<-d.start("echo new >status; git commit -qam New; echo draft >notes; exit 3", "--wait=false"), 3, "is saved in")
+	r := d.want(<-d.start("echo new >status; git commit -qam New; echo draft >notes; exit 3", "--wait=false"), 3, "creto sandbox fetch")
 	d.wantRecord(r, `"exit_code": 3`)
-	d.host.Git(d.name, "fetch", filepath.Join(r.SavedWork, "work.bundle"), "refs/saved/*:refs/restored/*")
+	d.restore(r.id())
 	d.wantGit("new", "show", "refs/restored/branches/main:status")
 	d.wantGit("draft", "show", "refs/restored/uncommitted:notes")
-	if r := d.want(<-d.start("cat status", "--wait=false"), 0); r.SavedWork != "" || strings.Contains(r.stderr, "saved") {
-		d.Errorf("a run without changes has saved %q:\n%s", r.SavedWork, r.stderr)
+	if r := d.want(<-d.start("cat status", "--wait=false"), 0); r.WorkSaved || strings.Contains(r.stderr, "saved") {
+		d.Errorf("a run without changes has saved work:\n%s", r.stderr)
 	}
 }
 
@@ -209,16 +226,16 @@ func testEditedUpload(d *deliveryTest) {
 	for _, name := range []string{"plan", "key"} {
 		must(d.T, os.WriteFile(filepath.Join(upload, name), nil, 0o600))
 	}
-	r := d.want(<-d.start("echo edited >plan", "--upload", upload), 0, "is saved in")
-	d.host.Git(d.name, "fetch", filepath.Join(r.SavedWork, "work.bundle"), "refs/saved/*:refs/restored/*")
+	r := d.want(<-d.start("echo edited >plan", "--upload", upload), 0, "creto sandbox fetch")
+	d.restore(r.id())
 	d.wantGit("plan", "diff", "--name-only", "main", "refs/restored/uncommitted")
 }
 
 func testFullDisk(d *deliveryTest) {
 	r := d.want(<-d.start("echo new >status; git commit -qam New; echo draft >notes; cat /dev/zero >out.log || true", "--wait=false"), 0)
-	d.host.Git(d.name, "fetch", filepath.Join(r.SavedWork, "work.bundle"), "refs/saved/*:refs/restored/*")
+	dir, _ := d.restore(r.id())
 	d.wantGit("new", "show", "refs/restored/branches/main:status")
-	if notes, err := os.ReadFile(filepath.Join(r.SavedWork, "files", workDir, "notes")); string(notes) != "draft\n" {
+	if notes, err := os.ReadFile(filepath.Join(dir, "files", "notes")); string(notes) != "draft\n" {
 		d.Errorf("got %q and the error %v, want the uncommitted file:\n%s", notes, err, r.stderr)
 	}
 }
@@ -228,8 +245,8 @@ func testBase(d *deliveryTest) {
 	d.host.Git(d.name, "update-ref", "refs/heads/main", d.host.Git(d.name, "commit-tree", "-p", "main", "-m", "Later", "main^{tree}"))
 	r := d.want(<-d.start("git merge -q --no-edit origin/main", "--base", "release"), 0)
 	d.wantGit("Release", "log", "-1", "--format=%s", r.Branch+"^")
-	if d.host.Git(d.name, "log", "-1", "--format=%(trailers:key=Creto-Run)", r.Branch) == "" || r.SavedWork != "" {
-		d.Errorf("the merge has no trailers, or its work is saved in %q", r.SavedWork)
+	if d.host.Git(d.name, "log", "-1", "--format=%(trailers:key=Creto-Run)", r.Branch) == "" || r.WorkSaved {
+		d.Errorf("the merge has no trailers, or its work is saved although it was pushed:\n%s", r.stderr)
 	}
 }
 
@@ -261,10 +278,7 @@ func testLeftoverGit(d *deliveryTest) {
 func testDenial(d *deliveryTest) {
 	ended := d.start(pushAndLeave)
 	d.cluster.Run(d, "approval", "deny", d.awaitRequest(), "--as", "dev-approver", "--yes", "--reason", "No")
-	r := d.want(<-ended, 8, "the push to main did not arrive: an approver denied", `Reason: \"No\"; `, "its commits are on agent/run-")
-	if r.SavedWork != "" {
-		d.Errorf("the run has saved its work in %s", r.SavedWork)
-	}
+	d.want(<-ended, 8, "the push to main did not arrive: an approver denied", `Reason: \"No\"; `, "its commits are on agent/run-")
 	d.wantGit("old", "show", "main:status")
 }
 
@@ -302,8 +316,11 @@ func testOtherDirectories(d *deliveryTest) {
 git checkout -qb side; echo side >status; git commit -qam Side; git checkout -q -
 echo own >status; git commit -qam Own; git merge side || true
 git init -q package; git -C package commit -qm First --allow-empty`), 8,
-		"left a merge or a rebase unfinished", workDir+"/package are not pushed", "the repository that was in "+workDir+"/package", "changes in the worktree "+workDir+"/trees/a")
+		"left a merge or a rebase unfinished", workDir+"/package are not pushed", "changes in the worktree "+workDir+"/trees/a")
 	d.wantGit(".gitignore\nstatus", "ls-tree", "--name-only", r.Branch)
+	if _, text := d.restore(r.id()); !strings.Contains(text, "the repository that was in "+workDir+"/package") {
+		d.Errorf("the nested repository is not saved:\n%s", text)
+	}
 }
 
 // Each submodule hides its work from git status in another way.

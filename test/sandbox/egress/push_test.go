@@ -17,14 +17,15 @@ import (
 )
 
 // startPushCluster starts a cluster in which writes to the host need approval.
-func startPushCluster(t *testing.T, host *githost.Server) (*sandboxtest.Cluster, *sandboxtest.Process) {
+// startPushCluster adds the lines of settings to the node's file.
+func startPushCluster(t *testing.T, host *githost.Server, settings ...string) (*sandboxtest.Cluster, *sandboxtest.Process) {
 	c := sandboxtest.Start(t, sandboxtest.Options{
 		NoNode: true,
 		Config: fmt.Sprintf(`
 images: {host: true}
 egress: {hosts: {%[1]s: %[2]q}, ca_files: [%[3]q]}
 secrets: {items: {git-token: {file: %[4]q, hosts: [%[1]s], git: true}}}
-`, githost.Name, host.Address, host.CAFile, host.TokenFile),
+`, githost.Name, host.Address, host.CAFile, host.TokenFile) + strings.Join(settings, "\n"),
 		Files: map[string]string{
 			"hard.cedar": authz.DefaultHard + `
 @id("key") permit (principal, action == Action::"secret.use", resource);
