@@ -21,8 +21,6 @@ import (
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	"github.com/creto-systems/creto/sandbox/daemon/forge"
 	"github.com/creto-systems/creto/sandbox/daemon/guest"
-	"github.com/creto-systems/creto/sandbox/savedwork"
-	"github.com/creto-systems/creto/sandbox/savedwork/savedworktest"
 	"github.com/creto-systems/creto/test/fakes/githost"
 	"github.com/creto-systems/creto/test/lane"
 )
@@ -39,6 +37,8 @@ type sequence struct {
 	flag, fault string
 	lfs         bool
 	steps       []step
+	ending      string
+	savedAfter  int // the number of steps before a periodic save; 0 means none
 	exposure
 }
 
@@ -167,39 +167,36 @@ func play(t *testing.T, q sequence, seen map[string]int) (found *finding) {
 	run := New(alive, Config{Claim: 7, Sandbox: w, Actions: w})
 	run.Cloned(Clone{URL: w.host.URL + "/app.git", Dir: s.dir})
 	w.host.watch(run)
-	workspace := must(savedwork.Watch(alive, savedwork.Config{
-		Sandbox: savedworktest.Sandbox(w.command(alive, "", "git").Env), Dir: s.dir, Scratch: w.home, Cloned: true,
-	}))
+	node := newModelNode(s, run)
 	if q.flag != noDelivery {
 		s.own = await(func() (*cretov1.BeginRunResponse, error) {
 			return run.Begin(&cretov1.BeginRunRequest{Deliver: true, PullRequest: q.flag == pullRequest, Command: secretCommand, Facts: secretFacts})
 		}).GetBranch()
 		w.sh(s.dir, "git checkout -q --no-track -b "+s.own)
 	}
-	for _, x := range q.steps {
+	o := outcome{script: s, sequence: q, seen: seen}
+	if q.ending == denial {
+		node.denyPush()
+	}
+	for i, x := range q.steps {
 		for _, a := range actions {
 			if a.name == x.action && a.do(s, x.n) {
 				seen[a.name]++
 			}
 		}
+		if i+1 == q.savedAfter {
+			node.save()
+			o.promised = s.versions()
+		}
 	}
-	o := outcome{script: s, sequence: q, seen: seen}
 	o.makeMistake()
 	o.onOwnBranch = strings.Fields(w.sh(s.dir, "git diff --name-only origin/main..."+s.own))
 	o.onColleagues = w.try(s.dir, "test -f unfinished")
 	w.host.fail(q.fault)
-	if q.flag != noDelivery {
-		o.response = await(func() (*cretov1.FinishRunResponse, error) {
-			return run.Finish(&cretov1.FinishRunRequest{Succeeded: true, Answer: secretAnswer, Facts: secretFacts}), nil
-		})
-	}
-	var store savedworktest.Store
-	saving := run.SaveOptions()
-	saving.Open, o.saved = store.Open, filepath.Join(root, "saved")
-	must(0, workspace.Save(alive, saving))
-	must(store.Unpack(o.saved))
+	node.end(&o, &cretov1.FinishRunRequest{Answer: secretAnswer, Facts: secretFacts})
 	w.host.fail(healthy)
 	seen[q.flag]++
+	seen[q.ending]++
 	seen[q.fault]++
 	return o.check()
 }
@@ -221,7 +218,8 @@ type outcome struct {
 	needsApproval bool     // its mistake is in a commit or a tracked file
 	onColleagues  bool     // the script has ended on top of the colleague's branch
 	response      *cretov1.FinishRunResponse
-	saved         string // the directory with the bundles
+	saved         string    // the directory with the bundles
+	promised      []version // those that must outlast the run
 }
 
 func (o *outcome) check() *finding {
@@ -231,7 +229,10 @@ func (o *outcome) check() *finding {
 	if found := o.checkPrivacy(); found != nil {
 		return found
 	}
-	if o.flag == noDelivery {
+	if o.ending != succeeds && len(o.host.pulls) > 0 {
+		return &finding{"only finished work is proposed", fmt.Sprint("there is a pull request for ", o.host.pulls)}
+	}
+	if o.flag == noDelivery || o.ending != succeeds {
 		return nil
 	}
 	app, problems := filepath.Join(o.host.root, "app.git"), strings.Join(o.response.GetUndelivered(), "; ")
@@ -272,7 +273,7 @@ git rev-list --objects --all`
 	if files, _ := os.ReadDir(o.saved); len(files) > 0 {
 		o.seen["bundle"]++
 	}
-	for _, v := range o.versions() {
+	for _, v := range o.promised {
 		content, stored := string(v), true
 		if strings.HasSuffix(content, ".bin") {
 			id := fmt.Sprintf("%x", sha256.Sum256([]byte(v)))
@@ -320,13 +321,16 @@ func TestDeliveryFollowsTheModel(t *testing.T) {
 		}
 	}
 	for ; more(seed); seed++ {
-		if found := play(t, generate(seed), seen); found != nil {
-			q, found := shrink(t, generate(seed), found)
-			t.Fatalf("seed %d breaks the promise that %s: %s\n%+v", seed, found.promise, found.text, q)
+		for _, q := range []sequence{generate(seed), withEnding(generate(seed), seed)} {
+			if found := play(t, q, seen); found != nil {
+				q, found := shrink(t, q, found)
+				t.Fatalf("seed %d breaks the promise that %s: %s\n%+v", seed, found.promise, found.text, q)
+			}
 		}
 	}
-	t.Logf("%d sequences from seed %d exercised %v", seed-first, first, seen)
+	t.Logf("%d sequences from seed %d exercised %v", 2*(seed-first), first, seen)
 	wanted := append([]string{noDelivery, waits, pullRequest, "pull request", "undelivered", "bundle"}, slices.Concat(faults, visibilities, slices.Collect(maps.Keys(mistakes)))...)
+	wanted = append(wanted, endings...)
 	for _, a := range actions {
 		wanted = append(wanted, a.name)
 	}
