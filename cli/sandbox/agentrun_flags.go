@@ -2,6 +2,7 @@ package sandbox
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -19,11 +20,13 @@ import (
 	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/cli/launch"
 	"github.com/creto-systems/creto/internal/durable"
+	"github.com/creto-systems/creto/internal/gitignore"
 	"github.com/creto-systems/creto/internal/numeral"
 	"github.com/creto-systems/creto/oversight/origin"
 	"github.com/creto-systems/creto/sandbox/daemon/guest"
 	"github.com/creto-systems/creto/sandbox/egress"
 	"github.com/creto-systems/creto/sandbox/kind"
+	"github.com/creto-systems/creto/sandbox/run"
 	"github.com/creto-systems/creto/sandbox/runspec"
 )
 
@@ -40,7 +43,7 @@ var jobVariables = []string{"CI", "TF_BUILD", "CRETO_IDENTITY_TOKEN_FILE", "CRET
 
 // WithRuns adds --sandbox and its flags to the "creto run" command.
 func WithRuns(env *cmdenv.Env, c *cobra.Command) *cobra.Command {
-	r := &agentRun{env: env, timeout: time.Hour}
+	r := &agentRun{env: env, Config: run.Config{Timeout: time.Hour}}
 	var command commandOptions
 	c.Long += `
 
@@ -51,13 +54,13 @@ The run ends with the program, at an interrupt, or after --timeout, whose defaul
 		"\n  creto run --sandbox coder --repo https://git.example.com/acme/app.git --secret git-token \\" +
 		"\n    --issue 12 --pull-request --budget 5USD -- claude -p 'Fix the issue'"
 	f := c.Flags()
-	f.StringVar(&r.options.Template, "sandbox", "", "run the program in a new sandbox of this template")
-	f.StringVar(&r.repo, "repo", "", "clone this https URL into the working directory")
-	f.StringSliceVar(&r.options.Secrets, "secret", nil, "name of a node's secret that the run may use; repeatable")
-	r.task.flags(f)
-	f.StringVar(&r.options.Budget, "budget", "", "the most that the run's model calls may cost, such as 5USD (default: the template's)")
-	f.StringVar(&r.upload, "upload", "", "copy this directory's contents into the working directory, except what git ignores")
-	f.StringVar(&r.download, "download", "", "copy the working directory to this new or empty directory at the end")
+	f.StringVar(&r.Options.Template, "sandbox", "", "run the program in a new sandbox of this template")
+	f.StringVar(&r.Repo, "repo", "", "clone this https URL into the working directory")
+	f.StringSliceVar(&r.Options.Secrets, "secret", nil, "name of a node's secret that the run may use; repeatable")
+	addTaskFlags(f, &r.Task)
+	f.StringVar(&r.Options.Budget, "budget", "", "the most that the run's model calls may cost, such as 5USD (default: the template's)")
+	f.StringVar(&r.Upload, "upload", "", "copy this directory's contents into the working directory, except what git ignores")
+	f.StringVar(&r.Download, "download", "", "copy the working directory to this new or empty directory at the end")
 	f.StringVar(&r.evidence, "evidence", "", "write the run's evidence to this new file")
 	f.StringArrayVarP(&command.env, "env", "e", nil, "environment variable, as NAME=VALUE; repeatable")
 	f.StringVarP(&command.dir, "workdir", "w", runDir, "working directory")
@@ -99,7 +102,7 @@ func (r *agentRun) parse(c *cobra.Command, o commandOptions, args []string) (err
 			return exit.UsageError(fmt.Errorf("--%s cannot be %q", name, value))
 		}
 	}
-	if err := numeral.Check(r.options.Budget); err != nil {
+	if err := numeral.Check(r.Options.Budget); err != nil {
 		return exit.UsageError(fmt.Errorf("--budget %w", err))
 	}
 	if r.evidence != "" && hasPublicLog(env.Getenv) {
@@ -110,12 +113,12 @@ func (r *agentRun) parse(c *cobra.Command, o commandOptions, args []string) (err
 		return exit.UsageError(fmt.Errorf("--workdir %q must be an absolute path in the sandbox", o.dir))
 	}
 	if given("timeout") {
-		r.timeout, env.Settings.Timeout = env.Settings.Timeout, minCallTimeout
+		r.Timeout, env.Settings.Timeout = env.Settings.Timeout, minCallTimeout
 	}
-	if r.repo, err = cloneURL(r.repo); err != nil {
+	if r.Repo, err = cloneURL(r.Repo); err != nil {
 		return err
 	}
-	if err := cmp.Or(checkLifetime("--timeout", r.timeout), r.task.parse(c.Flags(), r.repo, args)); err != nil {
+	if err := cmp.Or(checkLifetime("--timeout", r.Timeout), parseTask(c.Flags(), &r.Task, r.Repo, args)); err != nil {
 		return err
 	}
 	if env.Settings.From["output"] != "--output" { // CRETO_OUTPUT must not hold back the program's output
@@ -125,30 +128,31 @@ func (r *agentRun) parse(c *cobra.Command, o commandOptions, args []string) (err
 		o.tty = cmdenv.IsTerminal(env.In) && cmdenv.IsTerminal(env.Out) && env.Settings.Output == "table"
 	}
 	o.env = slices.Concat(gitDefaults, o.env)
-	if r.command, err = o.parse(env, args); err != nil {
+	if r.Command, err = o.parse(env, args); err != nil {
 		return err
 	}
 	inside := launch.Guest{Home: guest.Home, Dir: path.Clean(o.dir), InferenceHost: egress.InferenceHost}
-	inside.Repository = origin.RepositoryLabel(r.repo) // the node's gateway decides whether to record it
-	if r.repo == "" && r.upload != "" {
-		inside.Repository = origin.RepositoryLabel(launch.Remote(c.Context(), r.upload))
+	inside.Repository = origin.RepositoryLabel(r.Repo) // the node's gateway decides whether to record it
+	if r.Repo == "" && r.Upload != "" {
+		inside.Repository = origin.RepositoryLabel(launch.Remote(c.Context(), r.Upload))
 	}
-	if r.program, err = launch.PrepareSandboxed(inside, c.Flag("client").Value.String(), &r.command); err != nil {
+	program, err := launch.PrepareSandboxed(inside, c.Flag("client").Value.String(), &r.Command)
+	if err != nil {
 		return exit.UsageError(err)
 	}
-	r.program.Infof = env.Infof
-	r.options.Dir, r.options.HookClient = inside.Dir, r.program.HookClient
-	r.options.Timeout = min(r.timeout+runspec.Grace, time.Duration(kind.MaxWall))
+	program.Infof = env.Infof
+	r.Program, r.Options.Dir, r.Options.HookClient = program, inside.Dir, program.HookClient
+	r.Options.Timeout = min(r.Timeout+runspec.Grace, time.Duration(kind.MaxWall))
 	if isJob(env) {
-		r.options.IdleTimeout, r.command.Daemon = abandonedAfter, true
+		r.Options.IdleTimeout, r.Command.Daemon = run.AbandonedAfter, true
 	}
-	r.cloneHints = []string{"the template's destinations, and the hosts and paths of the secret, must cover the repository"}
+	r.CloneHints = []string{"the template's destinations, and the hosts and paths of the secret, must cover the repository"}
 	if !given("secret") {
-		r.cloneHints = []string{"a private repository needs --secret NAME"}
+		r.CloneHints = []string{"a private repository needs --secret NAME"}
 	}
-	r.options.Secrets = append(r.options.Secrets, kind.InferenceSecret, kind.RunSecret)
-	slices.Sort(r.options.Secrets)
-	r.options.Secrets = slices.Compact(r.options.Secrets)
+	r.Options.Secrets = append(r.Options.Secrets, kind.InferenceSecret, kind.RunSecret)
+	slices.Sort(r.Options.Secrets)
+	r.Options.Secrets = slices.Compact(r.Options.Secrets)
 	return nil
 }
 
@@ -178,8 +182,8 @@ func cloneURL(text string) (string, error) {
 
 // checkPaths finds the mistakes that would otherwise lose a run's results after it has been paid for.
 func (r *agentRun) checkPaths() error {
-	if r.upload != "" {
-		if _, err := os.ReadDir(r.upload); err != nil {
+	if r.Upload != "" {
+		if _, err := os.ReadDir(r.Upload); err != nil {
 			return exit.LocalError(fmt.Errorf("--upload: %w", err))
 		}
 	}
@@ -190,11 +194,22 @@ func (r *agentRun) checkPaths() error {
 		// It exists during the next check, which so refuses a path that the download could write.
 		defer os.Remove(r.evidence)
 	}
-	if r.download != "" {
-		if err := checkEmptyDir(r.download); err != nil {
+	if r.Download != "" {
+		if err := checkEmptyDir(r.Download); err != nil {
 			return exit.LocalError(fmt.Errorf("--download: %w", err),
 				"choose a new or empty directory whose parent exists, and keep --evidence outside it")
 		}
+	}
+	return nil
+}
+
+// findIgnored notes what --upload leaves out, before the run has cost anything.
+func (r *agentRun) findIgnored(ctx context.Context) (err error) {
+	if r.Upload == "" {
+		return nil
+	}
+	if r.NotUploaded, err = gitignore.Find(ctx, r.Upload); err != nil {
+		return exit.LocalError(fmt.Errorf("--upload: %w", err))
 	}
 	return nil
 }

@@ -48,13 +48,13 @@ func (r *agentRun) started(id uint64) {
 func (r *agentRun) runInPublic(ctx context.Context, a *agentClient) error {
 	env, out, errOut := r.env, r.env.Out, r.env.Err
 	r.public = &publicLog{Env: &cmdenv.Env{Out: out, Err: errOut, Settings: env.Settings}}
-	env.Out, env.Err, r.command.Stdout, r.command.Stderr = io.Discard, io.Discard, io.Discard, io.Discard
+	env.Out, env.Err, r.Command.Stdout, r.Command.Stderr = io.Discard, io.Discard, io.Discard, io.Discard
 	err := r.run(ctx, a)
 	env.Out, env.Err = out, errOut
 	if r.public.run == 0 { // the error is about the job's own settings, and no run's page has it
 		return err
 	}
-	branch, pull := r.delivered.GetBranch(), r.delivered.GetPullRequest()
+	branch, pull := r.outcome.Delivered.GetBranch(), r.outcome.Delivered.GetPullRequest()
 	for _, line := range [][2]string{{"branch", branch}, {"pull request", pull}} {
 		if line[1] != "" {
 			env.Infof("creto: %s: %s", line[0], oneLine(line[1]))
@@ -68,7 +68,7 @@ func (r *agentRun) runInPublic(ctx context.Context, a *agentClient) error {
 		return printed
 	}
 	failure := cmdenv.Explain(explain(err))
-	if !r.programStarted { // as above
+	if !r.outcome.ProgramStarted { // as above
 		return failure
 	}
 	return &exit.Failure{Code: failure.Code, Err: fmt.Errorf("run %d has failed with exit code %d; see its page", r.public.run, failure.Code)}

@@ -10,30 +10,26 @@ import (
 	"github.com/creto-systems/creto/access/signin"
 	"github.com/creto-systems/creto/cli/cmdenv"
 	"github.com/creto-systems/creto/cli/session"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	"github.com/creto-systems/creto/sandbox/run"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
 
-// lastDeliveryTime leaves most of a token's last minutes for saving what the git host has not taken.
-const lastDeliveryTime = time.Minute
-
-var errTokenEnding = errors.New("the run cannot go on because its token cannot be renewed")
-
-// guardToken returns a context that ends in time to save the run's work, if the token of a login or a
-// workload cannot be renewed. Its cause is then the command's failure.
-func (r *agentRun) guardToken(ctx context.Context, a *agentClient, s *creto.Sandbox) (_ context.Context, stop func()) {
+// GuardToken covers the token of a login or a workload. The context's cause is the command's failure.
+func (r *agentRun) GuardToken(ctx context.Context, hasEnded func() bool) (_ context.Context, stop func()) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	var guard sync.WaitGroup
 	if holder := r.env.Settings.TokenHolder(); holder != nil {
 		end := func(cause error) {
 			failure := cmdenv.Explain(cmdenv.SessionError(cause))
-			failure.Err = fmt.Errorf("%w: %v", errTokenEnding, failure.Err)
-			if r.task.delivers() {
+			failure.Err = fmt.Errorf("%w: %v", run.ErrTokenEnding, failure.Err)
+			if r.Delivers() {
 				failure.Hints = append(failure.Hints, "after `creto login`, `creto sandbox runs` shows the branch with the run's work")
 			}
 			cancel(failure)
 		}
 		notify := func(cause error, until time.Time) {
-			if errors.Is(cause, session.ErrOtherDelegation) && r.readEnded(ctx, a, s) != nil {
+			if errors.Is(cause, session.ErrOtherDelegation) && hasEnded() {
 				end(cause) // no login would help
 			} else {
 				r.announceToken(cause, until)
@@ -60,18 +56,21 @@ func (r *agentRun) announceToken(cause error, until time.Time) {
 	default:
 		line = fmt.Sprintf("creto: the run stops at %s unless its token is renewed: %v", at, cause)
 	}
-	fmt.Fprint(r.env.Err, notice(line, cmdenv.IsTerminal(r.env.Err), r.requests.fullScreen))
+	r.show(run.Event{Text: line, Urgent: true})
 }
 
-// hasLostToken reports whether the run's token may no longer work.
-func (r *agentRun) hasLostToken(guarded context.Context) bool {
-	return tokenFailure(guarded) != nil || r.env.Settings.LoginRefusal() != nil
-}
+func (r *agentRun) LoginRefused() bool { return r.env.Settings.LoginRefusal() != nil }
 
-// tokenFailure returns why a context from guardToken has ended, or nil if the token is not the cause.
-func tokenFailure(guarded context.Context) error {
-	if err := context.Cause(guarded); errors.Is(err, errTokenEnding) {
-		return err
+func (r *agentRun) ReadRun(ctx context.Context, id uint64) (*cretov1.Run, error) {
+	conn := r.client.conn
+	if holder := r.env.Settings.TokenHolder(); holder != nil {
+		var err error
+		options := creto.Options{Addrs: r.env.Settings.Addrs, CA: r.env.Settings.CA, Token: holder.Newest(ctx)}
+		if conn, err = creto.Dial(ctx, options); err != nil {
+			return nil, err
+		}
+		defer conn.Close()
 	}
-	return nil
+	resp, err := cretov1.NewRunServiceClient(conn).GetRun(ctx, &cretov1.GetRunRequest{Tenant: r.client.tenant[:], Claim: id})
+	return resp.GetRun(), err
 }

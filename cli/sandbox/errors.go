@@ -9,6 +9,7 @@ import (
 	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/ledger/refusal"
 	"github.com/creto-systems/creto/sandbox/kind"
+	"github.com/creto-systems/creto/sandbox/run"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
 
@@ -45,13 +46,11 @@ var reasonHints = map[creto.SandboxReason]string{
 	creto.ErrFile:                 "check the path; pass --recursive to copy a directory, and end the path with / to upload into one",
 }
 
-const noGateway = "the node has no inference gateway"
-
 // startHints replace the hint of ErrStartFailed. A sandbox node reports the cause only as text.
 var startHints = []struct{ message, hint string }{
 	{kind.ActionSecret, "a policy must permit secret.use on the secret for this agent; ask an administrator or approver, who can run `creto policy explain`"},
 	{"the node has no secret", "check the name in --secret"},
-	{noGateway, "start a development cluster with `creto dev --sandbox --upstream URL --prices FILE`"},
+	{run.NoGateway, "start a development cluster with `creto dev --sandbox --upstream URL --prices FILE`"},
 }
 
 // hintFor returns the hint for e, which err wraps.

@@ -163,27 +163,24 @@ func splitBinary(output []byte) (text string, binary []byte) {
 
 // execute runs a command, and returns an error that makes creto exit with the command's code.
 func execute(ctx context.Context, env *cmdenv.Env, s *creto.Sandbox, c creto.Command) error {
-	return executeWith(ctx, env, s, c, func(v resultView) error { return env.PrintObject(v) })
+	code, err := executeWith(ctx, env, s, c, func(v resultView) error { return env.PrintObject(v) })
+	return exitWith(ctx, code, err)
 }
 
-// executeWith is execute with another use for the captured output.
-func executeWith(ctx context.Context, env *cmdenv.Env, s *creto.Sandbox, c creto.Command, captured func(resultView) error) error {
+// executeWith runs a command, and returns its exit code. With -o json, it passes its output to captured.
+func executeWith(ctx context.Context, env *cmdenv.Env, s *creto.Sandbox, c creto.Command, captured func(resultView) error) (int, error) {
 	// Without a handler, a closed pipe would end creto and leave the command running.
 	pipe := make(chan os.Signal, 1)
 	signal.Notify(pipe, syscall.SIGPIPE)
 	defer signal.Stop(pipe)
 
-	var code int
-	var err error
 	switch {
 	case c.Terminal != nil:
-		code, err = execOnTerminal(ctx, env, s, c)
+		return execOnTerminal(ctx, env, s, c)
 	case env.Settings.Output == "table":
-		code, err = s.Exec(ctx, c)
-	default:
-		code, err = execCaptured(ctx, s, c, captured)
+		return s.Exec(ctx, c)
 	}
-	return exitWith(ctx, code, err)
+	return execCaptured(ctx, s, c, captured)
 }
 
 // exitWith converts the result of a command to that of creto.

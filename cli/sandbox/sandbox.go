@@ -10,6 +10,7 @@ import (
 	"github.com/creto-systems/creto/cli/cmdenv"
 	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/sandbox/run"
 	"github.com/creto-systems/creto/sandbox/sandboxspec"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
@@ -63,7 +64,7 @@ func asAgent(ctx context.Context, env *cmdenv.Env, fn func(*agentClient) error) 
 		return err
 	}
 	err = fn(&agentClient{api, conn, env, tenant})
-	if refusal := env.Settings.LoginRefusal(); err != nil && refusal != nil && !errors.Is(err, errTokenEnding) && !errors.Is(err, errRunEnded) {
+	if refusal := env.Settings.LoginRefusal(); err != nil && refusal != nil && !errors.Is(err, run.ErrTokenEnding) && !errors.Is(err, errRunEnded) {
 		return explainEndedLogin(env.Infof, err, refusal)
 	}
 	return explain(err)

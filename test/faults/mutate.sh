@@ -411,8 +411,8 @@ mutation push-is-tried-once ./sandbox/daemon/delivery TestDeliveryFollowsTheMode
 	'if !passing || left < pause {' 'if !passing || left < pause || true {'
 mutation outdated-submodule-is-committed ./sandbox/daemon/delivery TestDeliveryFollowsTheModel sandbox/daemon/delivery/nested.go \
 	'if recorded != "" {' 'if recorded != "" && false {'
-mutation unpushed-work-is-deleted ./sandbox/daemon/delivery TestDeliveryFollowsTheModel sandbox/savedwork/save.go \
-	'if len(r.tips) == 0 {' 'if len(r.tips) == 0 || !s.incomplete {'
+mutation unpushed-work-is-deleted ./sandbox/daemon/delivery TestDeliveryFollowsTheModel sandbox/savedwork/bundle.go \
+	'if len(r.tips) == 0 {' 'if len(r.tips) == 0 || !s.Delivered {'
 mutation last-checkout-is-proposed ./sandbox/daemon/delivery TestDeliveryFollowsTheModel sandbox/daemon/delivery/head.go \
 	'if err != nil || commit == own && own != "" {' 'if err != nil || commit != "" {'
 

@@ -1,4 +1,4 @@
-package sandbox
+package run
 
 import (
 	"context"
@@ -8,46 +8,33 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/creto-systems/creto/cli/exit"
-	"github.com/creto-systems/creto/internal/gitignore"
 	"github.com/creto-systems/creto/sandbox/runspec"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
 
-// findIgnored notes what --upload leaves out, before the run has cost anything.
-func (r *agentRun) findIgnored(ctx context.Context) (err error) {
-	if r.upload == "" {
-		return nil
-	}
-	if r.notUploaded, err = gitignore.Find(ctx, r.upload); err != nil {
-		return exit.LocalError(fmt.Errorf("--upload: %w", err))
-	}
-	return nil
-}
-
 // uploadDir copies the directory of --upload. With --repo, the clone keeps its own history.
-func (r *agentRun) uploadDir(ctx context.Context, s *creto.Sandbox) error {
-	if len(r.notUploaded) > 0 {
-		r.env.Infof("creto: the upload leaves out what git ignores: %s", nameSome(slices.Sorted(maps.Keys(r.notUploaded))))
+func (r *run) uploadDir(ctx context.Context, s *creto.Sandbox) error {
+	if len(r.NotUploaded) > 0 {
+		r.infof("creto: the upload leaves out what git ignores: %s", nameSome(slices.Sorted(maps.Keys(r.NotUploaded))))
 	}
-	exclude := func(name string) bool { return r.notUploaded[name] || r.repo != "" && path.Base(name) == ".git" }
-	if err := s.UploadDir(ctx, r.upload, r.options.Dir, creto.UploadDirOptions{Skipped: warnSkipped(r.env), Exclude: exclude}); err != nil {
-		return fmt.Errorf("upload %s: %w", r.upload, err)
+	exclude := func(name string) bool { return r.NotUploaded[name] || r.Repo != "" && path.Base(name) == ".git" }
+	if err := s.UploadDir(ctx, r.Upload, r.Options.Dir, creto.UploadDirOptions{Skipped: r.Skipped, Exclude: exclude}); err != nil {
+		return fmt.Errorf("upload %s: %w", r.Upload, err)
 	}
-	if r.repo == "" {
+	if r.Repo == "" {
 		return nil
 	}
 	return r.markUploads(ctx, s)
 }
 
 // markUploads keeps the uploaded files out of commits, and lists them for the node's check of each push.
-func (r *agentRun) markUploads(ctx context.Context, s *creto.Sandbox) error {
+func (r *run) markUploads(ctx context.Context, s *creto.Sandbox) error {
 	changed, err := r.git(ctx, s, "git", "diff", "--name-only", "-z", "--no-renames", "--ignore-submodules=untracked")
 	if err != nil {
 		return explainGit(err, "compare the upload with the clone")
 	}
-	if changed != "" && r.task.delivers() { // the agent's changes to them could not be told from the upload's
-		return exit.LocalError(fmt.Errorf("--upload changes tracked files, which the run would publish: %s", nameSome(splitAtNUL(changed))),
+	if changed != "" && r.Delivers() { // the agent's changes to them could not be told from the upload's
+		return setupError(fmt.Errorf("--upload changes tracked files, which the run would publish: %s", nameSome(splitAtNUL(changed))),
 			"push those changes to a branch and pass it as --base, or upload only new files")
 	}
 	others, err := r.git(ctx, s, "git", "ls-files", "--others", "--exclude-standard", "-z")
@@ -84,5 +71,5 @@ func nameSome(paths []string) string {
 	if len(paths) > maxShown {
 		text += fmt.Sprintf(" and %d more", len(paths)-maxShown)
 	}
-	return oneLine(text)
+	return text
 }

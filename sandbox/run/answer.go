@@ -1,4 +1,4 @@
-package sandbox
+package run
 
 import (
 	"bytes"
@@ -27,21 +27,17 @@ func (t *outputTail) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// prints reports whether the program is Claude Code with -p, whose output is its last answer.
-func (r *agentRun) prints() bool {
-	return r.options.HookClient != "" && (slices.Contains(r.command.Args, "-p") || slices.Contains(r.command.Args, "--print"))
+// Prints reports whether the program is Claude Code with -p, whose output is its last answer.
+func (c *Config) Prints() bool {
+	return c.Options.HookClient != "" && (slices.Contains(c.Command.Args, "-p") || slices.Contains(c.Command.Args, "--print"))
 }
 
 // answer returns the agent's last answer, or "" if the program has none.
-func (r *agentRun) answer() string {
-	if !r.prints() {
+func (r *run) answer() string {
+	if !r.Prints() {
 		return ""
 	}
-	output := string(r.output)
-	if r.result != nil {
-		output = r.result.Stdout
-	}
-	return claudeAnswer(r.command.Args, output)
+	return claudeAnswer(r.Command.Args, string(r.output))
 }
 
 // claudeAnswer finds the answer in each of Claude Code's output formats. The others in JSON can have

@@ -1,4 +1,4 @@
-package sandbox
+package run
 
 import (
 	"cmp"
@@ -7,10 +7,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
-	"github.com/creto-systems/creto/cli/cmdenv"
 	"github.com/creto-systems/creto/internal/ctxtime"
 	"github.com/creto-systems/creto/internal/paging"
 	"github.com/creto-systems/creto/ledger/verify"
@@ -23,14 +21,12 @@ import (
 
 // A requestWatcher tells the user about a run's approval requests, which the program may not show.
 type requestWatcher struct {
-	*agentClient
+	*Runner
 	sandbox    *creto.Sandbox
-	mu         sync.Mutex // held by poll
-	seen, last uint64     // how many requests were read, and the last one's ID
-	asked      []uint64   // the requests that needed approval
-	console    string     // the URL of the tenant's pages, if known
-	delivers   bool       // the node sends the run's pushes after the program has ended
-	fullScreen bool       // the program draws on the terminal and keeps track of the cursor
+	seen, last uint64   // how many requests were read, and the last one's ID
+	asked      []uint64 // the requests that needed approval
+	console    string   // the URL of the tenant's pages, if known
+	delivers   bool     // the node sends the run's pushes after the program has ended
 }
 
 // watch announces pending requests until ctx ends, and then prints a summary.
@@ -48,38 +44,36 @@ func (w *requestWatcher) watch(ctx context.Context) {
 		}
 	}
 	if failure != nil {
-		w.env.Infof("warning: cannot check the run's approval requests: %s", cmdenv.Explain(failure).Text())
+		w.Progress(Event{Text: "warning: cannot check the run's approval requests", Err: failure})
 	}
 	if w.console != "" {
-		w.env.Infof("creto: see %s/sandboxes/%d", w.console, w.sandbox.ID())
+		w.infof("creto: see %s/sandboxes/%d", w.console, w.sandbox.ID())
 	}
 }
 
 // reportUnused names a request whose action did not run. It withdraws one that is still open, as those
 // of the MCP gateway can be.
 func (w *requestWatcher) reportUnused(ctx context.Context, d *cretov1.ApprovalDetail) {
-	tenant, request, outcome := w.Tenant(), d.GetApproval(), d.GetOutcome()
+	tenant, request, outcome := w.Sandboxes.Tenant(), d.GetApproval(), d.GetOutcome()
 	if outcome == "pending" || outcome == "approved" {
 		cancel := &cretov1.CancelApprovalRequest{Tenant: tenant[:], RequestId: request.GetRequestId()}
-		if _, err := cretov1.NewApprovalServiceClient(w.conn).CancelApproval(ctx, cancel); err == nil { // otherwise it expires unused
+		if _, err := cretov1.NewApprovalServiceClient(w.Client).CancelApproval(ctx, cancel); err == nil { // otherwise it expires unused
 			outcome = "cancelled"
 		}
 	}
 	if d.GetOutcome() == "approved" {
 		outcome = "approved, but the program did not repeat the call"
 	}
-	w.env.Infof("creto: request %d (%s) did not run: %s", request.GetRequestId(), request.GetOperation(), outcome)
+	w.infof("creto: request %d (%s) did not run: %s", request.GetRequestId(), request.GetOperation(), outcome)
 	if request.GetOperation() == kind.ActionPush && !w.delivers {
-		w.env.Infof("warning: that push did not arrive; with --wait, a push outlives the program, and its commits are kept on a branch")
+		w.infof("warning: that push did not arrive; with --wait, a push outlives the program, and its commits are kept on a branch")
 	}
 }
 
 // poll reads the run's new requests.
 func (w *requestWatcher) poll(ctx context.Context, announce bool) error {
-	w.mu.Lock()
-	defer w.mu.Unlock()
 	info, err := w.sandbox.Info(ctx)
-	run, tenant := info.GetSession().GetRun(), w.Tenant()
+	run, tenant := info.GetSession().GetRun(), w.Sandboxes.Tenant()
 	if err != nil || w.seen >= run.GetRequests() {
 		return err
 	}
@@ -87,7 +81,7 @@ func (w *requestWatcher) poll(ctx context.Context, announce bool) error {
 		Tenant: tenant[:], Consistency: cretov1.Consistency_CONSISTENCY_LINEARIZABLE,
 		Filter: &cretov1.EventFilter{Kind: "approval.request", Outcome: "accepted", Agent: info.GetAgent(), FromIndex: max(w.last, info.GetClaim()) + 1},
 	}
-	for e, err := range paging.Items(ctx, cretov1.NewEventServiceClient(w.conn).ListEvents, req, (*cretov1.ListEventsResponse).GetEvents) {
+	for e, err := range paging.Items(ctx, cretov1.NewEventServiceClient(w.Client).ListEvents, req, (*cretov1.ListEventsResponse).GetEvents) {
 		if err != nil || w.seen == run.GetRequests() { // later requests can have a newer token
 			return err
 		}
@@ -109,37 +103,27 @@ func (w *requestWatcher) poll(ctx context.Context, announce bool) error {
 		}
 		if announce && d.GetCredentials() > 0 {
 			line := fmt.Sprintf("creto: request %d (%s) has a credential. %s", w.last, d.GetApproval().GetOperation(), mark.Advice)
-			fmt.Fprint(w.env.Err, notice(line, cmdenv.IsTerminal(w.env.Err), w.fullScreen))
+			w.Progress(Event{Text: line, Urgent: true})
 		}
 		if announce && d.GetOutcome() == "pending" {
-			reasons := cmdenv.Map(d.GetRules(), func(r *cretov1.PolicyRule) string { return cmp.Or(r.GetReason(), r.GetId()) })
+			var reasons []string
+			for _, rule := range d.GetRules() {
+				reasons = append(reasons, cmp.Or(rule.GetReason(), rule.GetId()))
+			}
 			var push runspec.Push
 			if d.GetApproval().GetOperation() == kind.ActionPush && json.Unmarshal([]byte(d.GetAction().GetParameters()), &push) == nil {
 				reasons = append(reasons, push.Warning())
 			}
 			line := fmt.Sprintf("creto: request %d (%s) waits for approval: %s %s",
 				w.last, d.GetApproval().GetOperation(), strings.Join(reasons, " "), d.GetShortUrl())
-			fmt.Fprint(w.env.Err, notice(line, cmdenv.IsTerminal(w.env.Err), w.fullScreen))
+			w.Progress(Event{Text: line, Urgent: true})
 		}
 	}
 	return nil
 }
 
-// notice formats a line for an output that the program also writes to.
-func notice(line string, terminal, fullScreen bool) string {
-	const saveCursor, restoreCursor, topLeft, eraseRest = "\x1b7", "\x1b8", "\x1b[H", "\x1b[K"
-	line = oneLine(line)
-	switch {
-	case !terminal:
-		return line + "\n"
-	case fullScreen: // the space keeps a link at the right margin from losing its last character
-		return saveCursor + topLeft + line + " " + eraseRest + restoreCursor
-	}
-	return "\r\n" + line + " " + eraseRest + "\r\n" // it can be in raw mode, and in the middle of a line
-}
-
 func (w *requestWatcher) describe(ctx context.Context, id uint64) (*cretov1.ApprovalDetail, error) {
-	tenant := w.Tenant()
-	r, err := cretov1.NewApprovalServiceClient(w.conn).DescribeApproval(ctx, &cretov1.DescribeApprovalRequest{Tenant: tenant[:], RequestId: id})
+	tenant := w.Sandboxes.Tenant()
+	r, err := cretov1.NewApprovalServiceClient(w.Client).DescribeApproval(ctx, &cretov1.DescribeApprovalRequest{Tenant: tenant[:], RequestId: id})
 	return r.GetDetail(), err
 }

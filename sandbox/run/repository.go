@@ -1,4 +1,4 @@
-package sandbox
+package run
 
 import (
 	"bytes"
@@ -7,8 +7,6 @@ import (
 	"net/url"
 	"strings"
 
-	"github.com/creto-systems/creto/cli/cmdenv"
-	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/sandbox/runspec"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
@@ -22,9 +20,9 @@ exec git interpret-trailers --in-place --if-exists addIfDifferent \
 `
 
 // git runs a command of git in the working directory, and shows its messages.
-func (r *agentRun) git(ctx context.Context, s *creto.Sandbox, args ...string) (output string, _ error) {
+func (r *run) git(ctx context.Context, s *creto.Sandbox, args ...string) (output string, _ error) {
 	var stdout bytes.Buffer
-	code, err := s.Exec(ctx, creto.Command{Args: args, Env: r.command.Env, Stdout: &stdout, Stderr: &cmdenv.VisibleWriter{W: r.env.Err}})
+	code, err := s.Exec(ctx, creto.Command{Args: args, Env: r.Command.Env, Stdout: &stdout, Stderr: r.GitOutput})
 	if err == nil && code != 0 {
 		err = gitFailure(code)
 	}
@@ -39,7 +37,7 @@ func (f gitFailure) Error() string { return fmt.Sprintf("git exited with code %d
 // explainGit says what a command was for. The hints apply if git itself has failed.
 func explainGit(err error, purpose string, hints ...string) error {
 	if _, ok := err.(gitFailure); ok {
-		return exit.LocalError(fmt.Errorf("%s: %w", purpose, err), hints...)
+		return setupError(fmt.Errorf("%s: %w", purpose, err), hints...)
 	} else if err != nil {
 		return fmt.Errorf("%s: %w", purpose, err)
 	}
@@ -47,17 +45,17 @@ func explainGit(err error, purpose string, hints ...string) error {
 }
 
 // checkOut clones the repository, reads the task, and completes the files of the task's branch.
-func (r *agentRun) checkOut(ctx context.Context, a *agentClient, s *creto.Sandbox) error {
-	if _, err := r.git(ctx, s, runspec.CloneCommand(r.repo, r.options.Dir)...); err != nil {
-		return explainGit(err, "clone "+r.repo, r.cloneHints...)
+func (r *run) checkOut(ctx context.Context, s *creto.Sandbox) error {
+	if _, err := r.git(ctx, s, runspec.CloneCommand(r.Repo, r.Options.Dir)...); err != nil {
+		return explainGit(err, "clone "+r.Repo, r.CloneHints...)
 	}
-	if err := r.beginTask(ctx, a, s); err != nil {
+	if err := r.beginTask(ctx, s); err != nil {
 		return err
 	}
 	// The rest is not needed for every task, so the program starts without it.
 	if _, err := s.Stat(ctx, ".gitmodules"); err == nil {
 		if err := r.fetchSubmodules(ctx, s); err != nil {
-			r.env.Infof("warning: submodules are missing: %v; the template's destinations and the secret must cover them", err)
+			r.infof("warning: submodules are missing: %v; the template's destinations and the secret must cover them", err)
 		}
 	}
 	if files, _ := r.git(ctx, s, "git", "ls-files", "--", ":(attr:filter=lfs)"); files != "" || tracksLFS(ctx, s) {
@@ -66,7 +64,7 @@ func (r *agentRun) checkOut(ctx context.Context, a *agentClient, s *creto.Sandbo
 			_, err = r.git(ctx, s, "git", "lfs", "pull")
 		}
 		if err != nil {
-			r.env.Infof("warning: the files in Git LFS are missing: %v; the image needs git-lfs, and the destinations must include the host of the objects; "+
+			r.infof("warning: the files in Git LFS are missing: %v; the image needs git-lfs, and the destinations must include the host of the objects; "+
 				"if an earlier run could not upload them, push them from its saved work", err)
 		}
 	}
@@ -80,8 +78,8 @@ func tracksLFS(ctx context.Context, s *creto.Sandbox) bool {
 }
 
 // fetchSubmodules makes git use HTTPS for the SSH URLs of the repository's host, for the agent too.
-func (r *agentRun) fetchSubmodules(ctx context.Context, s *creto.Sandbox) error {
-	u, _ := url.Parse(r.repo) // cloneURL has checked it
+func (r *run) fetchSubmodules(ctx context.Context, s *creto.Sandbox) error {
+	u, _ := url.Parse(r.Repo) // cloneURL has checked it
 	for _, prefix := range []string{"git@" + u.Hostname() + ":", "ssh://git@" + u.Hostname() + "/"} {
 		if _, err := r.git(ctx, s, "git", "config", "--global", "--add", "url.https://"+u.Host+"/.insteadOf", prefix); err != nil {
 			return err
@@ -92,6 +90,6 @@ func (r *agentRun) fetchSubmodules(ctx context.Context, s *creto.Sandbox) error 
 }
 
 // configureCommits adds the trailers to commits.
-func (r *agentRun) configureCommits(ctx context.Context, s *creto.Sandbox) error {
+func (r *run) configureCommits(ctx context.Context, s *creto.Sandbox) error {
 	return s.Upload(ctx, ".git/hooks/prepare-commit-msg", strings.NewReader(trailerHook), 0o755)
 }

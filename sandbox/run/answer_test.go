@@ -1,4 +1,4 @@
-package sandbox
+package run
 
 import (
 	"strings"
