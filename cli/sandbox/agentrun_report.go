@@ -109,7 +109,7 @@ func (r *agentRun) reportWork(record *cretov1.Run, id uint64) error {
 		at := time.Unix(0, work.GetSavedNs()).Local().Format("15:04:05 MST")
 		r.env.Infof("warning: the work up to %s is saved until %s; "+fetch, at, until, id)
 	}
-	if strings.Contains(record.GetSandbox().GetReason(), runspec.Unsaved) && !r.outcome.Downloaded {
+	if strings.Contains(r.outcome.Sandbox.GetReason(), runspec.Unsaved) && !r.outcome.Downloaded {
 		return &exit.Failure{Code: exit.Undelivered, Err: errors.New(runspec.Unsaved), Hints: []string{"the log of its sandbox node has the cause"}}
 	}
 	return nil
