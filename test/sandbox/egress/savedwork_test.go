@@ -36,4 +36,5 @@ func TestCrashedNodeLosesOnlyTheLastMinutes(t *testing.T) {
 	d.wantGit("new", "show", "refs/restored/branches/main:status")
 	d.wantGit("draft", "show", "refs/restored/uncommitted:notes")
 	cluster.StartNode(t, "node") // it removes the instance
+	cluster.AwaitPool(t, sandboxtest.Template, 0)
 }
