@@ -21,7 +21,7 @@ func TestAdviceAfterFailedCreate(t *testing.T) {
 		{scope, true, "creto login", "renew"},
 		{scope, false, "renew", "creto login"},
 		{&creto.SandboxError{Reason: creto.ErrSandboxDenied, Message: "a rule forbids it"}, true, "forbids", "creto login"},
-		{&creto.SandboxError{Reason: creto.ErrNodeLost}, false, "if this one had started", "creto login"},
+		{&creto.SandboxError{Reason: creto.ErrNodeLost}, false, "try again with a new sandbox", "creto login"},
 	} {
 		f := cmdenv.Explain(explain(explainCreate(c.err, c.login)))
 		if text := f.Text() + strings.Join(f.Hints, " "); f.Code != exit.Refused || !strings.Contains(text, c.want) || strings.Contains(text, c.without) {

@@ -22,7 +22,7 @@ var sizeLimits = map[string]struct {
 	max      typeSize
 	advice   string
 }{
-	serverPackage: {"Server", typeSize{fields: 87, methods: 226, functions: 27},
+	serverPackage: {"Server", typeSize{fields: 88, methods: 226, functions: 28},
 		"give the service its own type and Config; raise the limit in test/arch/sizes.go only for its wiring"},
 	envPackage: {"Env", typeSize{methods: 70, functions: 27},
 		"move the code into the command group that uses it"},
