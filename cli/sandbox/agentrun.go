@@ -51,7 +51,7 @@ func (r *agentRun) run(ctx context.Context, a *agentClient) (err error) {
 		Client: a.conn, Sandboxes: a.Sandboxes, Caller: r, Progress: r.show,
 		GitOutput: &cmdenv.VisibleWriter{W: r.env.Err}, Skipped: warnSkipped(r.env),
 	}
-	r.outcome, err = runner.Run(ctx, r.Config)
+	r.outcome, err = runner.Run(ctx, &r.Config)
 	if errors.Is(err, creto.ErrNoCapacity) && !r.Task.Waits() {
 		failure := cmdenv.Explain(explain(err))
 		failure.Hints = append(failure.Hints, "with --wait, a run waits for a free place until its --timeout")

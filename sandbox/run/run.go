@@ -107,7 +107,7 @@ type Result struct {
 // A run is the state of one call of Run.
 type run struct {
 	*Runner
-	Config
+	*Config
 	Result
 	tenant   nhi.ID
 	deadline time.Time // when the timeout ends
@@ -115,8 +115,9 @@ type run struct {
 	gone     *GoneError // nil while the caller can reach the sandbox
 }
 
-// Run returns an error only if no sandbox was created. If ctx ends, it ends the run.
-func (runner *Runner) Run(ctx context.Context, cfg Config) (*Result, error) {
+// Run returns an error only if no sandbox was created. If ctx ends, it ends the run. It reads cfg.Command
+// after Program.Install, which can add arguments.
+func (runner *Runner) Run(ctx context.Context, cfg *Config) (*Result, error) {
 	r := &run{Runner: runner, Config: cfg, tenant: runner.Sandboxes.Tenant()}
 	s, err := r.queue(ctx)
 	if err != nil {
@@ -152,8 +153,8 @@ func (runner *Runner) Run(ctx context.Context, cfg Config) (*Result, error) {
 	return &r.Result, nil
 }
 
-func (r *Runner) infof(format string, args ...any) {
-	r.Progress(Event{Text: fmt.Sprintf(format, args...)})
+func (runner *Runner) infof(format string, args ...any) {
+	runner.Progress(Event{Text: fmt.Sprintf(format, args...)})
 }
 
 // fail ignores nil.
