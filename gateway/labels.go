@@ -29,7 +29,7 @@ func (x *exchange) labels() (session, subagent string) {
 // withoutAddress replaces a label that has an e-mail address with its digest, because the log is
 // permanent. Calls with the same label still belong together.
 func withoutAddress(label string) string {
-	if !strings.Contains(label, "@") {
+	if !strings.Contains(label, "@") && !strings.Contains(label, "%40") {
 		return label
 	}
 	digest := approval.CallDigest(label)

@@ -42,7 +42,7 @@ func TestLabelsLogNoAddress(t *testing.T) {
 	labels := func(session, subagent string) (string, string) {
 		return (&exchange{r: &http.Request{Header: http.Header{"X-Session-Id": {session}, "Creto-Subagent": {subagent}}}}).labels()
 	}
-	first, subagent := labels("chat-ada@example.org-1", "ada@example.org")
+	first, subagent := labels("chat-ada@example.org-1", "ada%40example.org")
 	again, plain := labels("chat-ada@example.org-1", "reviewer")
 	other, _ := labels("chat-ada@example.org-2", "")
 	if strings.Contains(first+subagent, "example") || first == "" || first != again || first == other || plain != "reviewer" {

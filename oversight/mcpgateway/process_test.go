@@ -82,11 +82,12 @@ func TestSuccessfulResultLosesOnlyKeys(t *testing.T) {
 func TestSuccessfulResultLosesTheKeysOfTheURL(t *testing.T) {
 	const address = "https://mcp.example/s/MARK-in-the-path/mcp?project=an-ordinary-id&api_key=MARK-in-the-query"
 	for text, want := range map[string]string{
-		"at " + address:                    "at https://mcp.example/s/[redacted]/mcp?project=[redacted]&api_key=[redacted]",
-		`POST \/s\/MARK-in-the-path\/mcp`:  `POST \/s\/[redacted]\/mcp`,
-		"the key is MARK-in-the-query":     "the key is [redacted]",
-		"the project is an-ordinary-id":    "the project is an-ordinary-id",
-		"see https://mcp.example/help/mcp": "see https://mcp.example/help/mcp",
+		"at " + address:                     "at https://mcp.example/s/[redacted]/mcp?project=[redacted]&api_key=[redacted]",
+		`POST \/s\/MARK-in-the-path\/mcp`:   `POST \/s\/[redacted]\/mcp`,
+		"the key is MARK-in-the-query":      "the key is [redacted]",
+		"the parts are s, MARK-in-the-path": "the parts are s, [redacted]",
+		"the project is an-ordinary-id":     "the project is an-ordinary-id",
+		"see https://mcp.example/help/mcp":  "see https://mcp.example/help/mcp",
 	} {
 		response := &jsonrpc.Response{Result: json.RawMessage(`{"text":"` + text + `"}`)}
 		withoutSecrets(response, nil, []string{address})

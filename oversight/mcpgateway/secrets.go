@@ -113,11 +113,11 @@ func keysIn(result []byte, values []string) (found redact.Secrets) {
 	for _, value := range values {
 		keys := redact.InCredential(value)
 		if u, err := url.Parse(value); err == nil && u.Host != "" {
-			// A part without a secret's name can be an ID that the agent needs, except within the URL.
+			parts := redact.InURL(value)
 			if quotes(u.EscapedPath()) || quotes(u.RawQuery) {
-				found = append(found, redact.InURL(value)...)
+				found = append(found, parts...)
 			}
-			keys = redact.Sent(&http.Request{URL: u})
+			keys = append(redact.Sent(&http.Request{URL: u}), slices.DeleteFunc(parts, mayBeID)...)
 		}
 		for _, key := range keys {
 			if quotes(key) {
@@ -126,6 +126,14 @@ func keysIn(result []byte, values []string) (found redact.Secrets) {
 		}
 	}
 	return found
+}
+
+// mayBeID reports whether a part of a URL is written like a project's name or ID, which the agent
+// needs: in one case, and as a UUID or shorter than a key of 128 bits.
+func mayBeID(part string) bool {
+	const hexKeyLength = 32
+	hasOneCase := part == strings.ToLower(part) || part == strings.ToUpper(part)
+	return hasOneCase && !slices.ContainsFunc(strings.Split(part, "-"), func(word string) bool { return len(word) >= hexKeyLength })
 }
 
 // jsonSpellings returns a text as JSON encoders write it, some of which escape / or &.
