@@ -46,6 +46,12 @@ func (m Merge) Source() (merged *policy.Source, kept []string, err error) {
 	}
 	givenHard, givenSoft := splitRules(m.Files.Hard), splitRules(m.Files.Soft)
 	editsPermits := slices.ContainsFunc(hard, func(r rule) bool { return isOwnPermit(r) && givenHard.index(r.id) >= 0 })
+	for _, r := range givenSoft {
+		if r.id != "" && m.Files.Hard == "" && hard.index(r.id) >= 0 {
+			return nil, nil, fmt.Errorf("%s: the ID %q belongs to a published hard rule, which this soft rule would replace; "+
+				"choose another ID, or pass --remove with this one", m.Files.SoftName, r.id)
+		}
+	}
 	for _, r := range slices.Concat(givenHard, givenSoft) { // a rule can move to the other set
 		if r.id != "" && !take(&hard, r.id, ruleID) {
 			take(&soft, r.id, ruleID)

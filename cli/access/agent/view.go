@@ -59,10 +59,12 @@ type quotaView struct {
 	Period    string       `json:"period"`
 	Limit     cmdenv.Count `json:"limit" table:"quantity"`
 	Remaining cmdenv.Count `json:"remaining" table:"quantity"`
+
+	limit, remaining string // in the meter's unit
 }
 
 func (q quotaView) String() string {
-	return fmt.Sprintf("%s=%d/%s (%d remaining)", q.Meter, q.Limit, q.Period, q.Remaining)
+	return fmt.Sprintf("%s=%s/%s (%s remaining)", q.Meter, q.limit, q.Period, q.remaining)
 }
 
 // markStopped shows kill switches in tables. In other formats, the status is that of the identity.
@@ -125,7 +127,10 @@ func describe(ctx context.Context, env *cmdenv.Env, m *agents.Manager, id nhi.ID
 				view.Budgets = append(view.Budgets, budgetView{code, c.GetPeriod(), money.Number(c.GetLimit(), code), money.Number(c.GetRemaining(), code)})
 				continue
 			}
-			view.Quotas = append(view.Quotas, quotaView{c.GetMeter(), c.GetPeriod(), cmdenv.Count(c.GetLimit()), cmdenv.Count(c.GetRemaining())})
+			view.Quotas = append(view.Quotas, quotaView{
+				c.GetMeter(), c.GetPeriod(), cmdenv.Count(c.GetLimit()), cmdenv.Count(c.GetRemaining()),
+				env.Quantity(c.GetMeter(), c.GetLimit()), env.Quantity(c.GetMeter(), c.GetRemaining()),
+			})
 		}
 	}
 	if store, err := env.Settings.KeyStore(); err == nil {
