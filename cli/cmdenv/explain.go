@@ -46,7 +46,7 @@ var exitCodes = []struct {
 	{exit.Consistency, "consistency", "Two checkpoints conflict (a split view), a receipt conflicts with the log, or a replayed decision conflicts with its policy.", "Keep both files and stop relying on the cluster."},
 	{exit.Untrusted, "untrusted", "The signing keys are not in the trust file, or too few have signed.", "Get the current trust file over a trusted channel and compare its fingerprint."},
 	{exit.Malformed, "malformed", "A file cannot be read, needs a newer version, or was changed after it was written.", "Fetch it again, or upgrade if the hint says so."},
-	{exit.Different, "different", "Nothing was altered, but the amounts are wrong: an authentic invoice bills another amount than its terms give, or the provider's records differ from the log.", "Read the differences in the output, and correct or explain each."},
+	{exit.Different, "different", "Nothing was altered, but a result is wrong: an authentic invoice bills another amount than its terms give, the provider's records differ from the log, or an erasure is overdue.", "Read the differences in the output, and correct or explain each."},
 }
 
 // ExitSummary is the table in one line, for help.

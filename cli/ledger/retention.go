@@ -3,10 +3,12 @@ package ledger
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -315,13 +317,14 @@ type erasureView struct {
 	Leaves     cmdenv.Count     `json:"leaves"`
 	State      string           `json:"state"`
 	Held       bool             `json:"held" table:"-"`
+	Overdue    bool             `json:"overdue" table:"-"`
 	CompleteBy cmdenv.Instant   `json:"complete_by"`
 	Read       *cmdenv.ReadView `json:"read,omitempty" table:"-"`
 }
 
 func (e erasureView) QuietID() string { return e.Index.String() }
 
-func erasureOf(e *cretov1.Erasure) erasureView {
+func erasureOf(e *cretov1.Erasure, read *cretov1.ReadInfo) erasureView {
 	v := erasureView{
 		Index: cmdenv.Count(e.GetIndex()), Kind: e.GetKind(), Time: cmdenv.InstantNs(e.GetTimeNs()), Leaves: cmdenv.Count(e.GetLeaves()), CompleteBy: cmdenv.InstantNs(e.GetCompleteByNs()),
 		Held: e.GetHeld(),
@@ -341,7 +344,20 @@ func erasureOf(e *cretov1.Erasure) erasureView {
 	default:
 		v.State = "out of this node's files and its Raft log"
 	}
+	isComplete := e.GetDone() && e.GetPurged() && e.GetLogClear()
+	isDue := e.GetCompleteByNs() != 0 && e.GetCompleteByNs() < max(read.GetTimeNs(), time.Now().UnixNano())
+	if v.Overdue = isDue && !isComplete; v.Overdue {
+		v.State = "overdue: " + v.State
+	}
 	return v
+}
+
+// overdueError returns nil if no erasure is overdue.
+func overdueError(overdue bool) error {
+	if !overdue {
+		return nil
+	}
+	return &exit.Failure{Code: exit.Different, Err: errors.New("an erasure is overdue on this node"), Hints: []string{"see docs/runbooks/erasure-overdue.md"}}
 }
 
 // NewEraseCmd returns the `creto erase` command.
@@ -450,25 +466,27 @@ func newEraseStatusCmd(env *cmdenv.Env) *cobra.Command {
 		Use: "status [INDEX]", Short: "Show erasure progress on a node",
 		Long: `Show the progress of subject and tenant erasures. To show one erasure, pass the index of the
 erasure event or of an erased leaf. Progress is per node; select one with --addr. A legal hold
-pauses an erasure but does not change its due date.`,
+pauses an erasure but does not change its due date. The exit code is 15 if an erasure is overdue.`,
 		Example: "  creto erase status\n  creto erase status 17 -o json",
 		Args:    cobra.MaximumNArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			if len(args) == 0 {
 				return env.TenantCall(c.Context(), func(ctx context.Context, cl *creto.Client, tenant []byte) error {
-					s := cmdenv.NewStream[erasureView](env)
+					s, overdue := cmdenv.NewStream[erasureView](env), false
 					for from := uint64(0); ; {
 						r, err := cretov1.NewRetentionServiceClient(cl).ListErasures(ctx, &cretov1.ListErasuresRequest{Tenant: tenant, FromIndex: from, PageSize: 500})
 						if err != nil {
 							return err
 						}
 						for _, e := range r.GetErasures() {
-							if err := s.Add(erasureOf(e)); err != nil {
+							v := erasureOf(e, r.GetRead())
+							overdue = overdue || v.Overdue
+							if err := s.Add(v); err != nil {
 								return err
 							}
 						}
 						if from = r.GetNextIndex(); from == 0 {
-							return s.Close()
+							return cmp.Or(s.Close(), overdueError(overdue))
 						}
 					}
 				})
@@ -482,9 +500,9 @@ pauses an erasure but does not change its due date.`,
 				if err != nil {
 					return err
 				}
-				v := erasureOf(r.GetErasure())
+				v := erasureOf(r.GetErasure(), r.GetRead())
 				v.Read = cmdenv.ReadOf(r.GetRead())
-				return env.PrintObject(v)
+				return cmp.Or(env.PrintObject(v), overdueError(v.Overdue))
 			})
 		},
 	}

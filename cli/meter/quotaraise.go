@@ -77,7 +77,7 @@ type raiseFlags struct {
 
 func (o *raiseFlags) add(c *cobra.Command) {
 	c.Flags().DurationVar(&o.last, "for", 0, "duration of the raise, at most 2160h")
-	c.Flags().StringVar(&o.reason, "reason", "", "reason, recorded in the log and shown by quota get")
+	c.Flags().StringVar(&o.reason, "reason", "", "reason for the permanent log, which quota get shows; no personal data")
 }
 
 func (o *raiseFlags) parse(ctx context.Context, env *cmdenv.Env, args []string) (p quotaPath, by amount, err error) {
@@ -231,6 +231,7 @@ requester starts the raise with "creto approval claim".
 		},
 	}
 	o.add(c)
+	c.Flags().Lookup("reason").Usage = "reason, shown to the approvers"
 	c.Flags().BoolVar(&wait, "wait", false, "wait for the decision and claim the raise")
 	return c
 }

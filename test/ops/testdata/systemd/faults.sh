@@ -598,7 +598,7 @@ CretoErasureOverdue() {
 	fires
 	for u in "${all[@]}"; do
 		about "$u" "$(addr "$u")"
-		page 0 erasure-overdue "creto erase status --addr NODE"
+		page 15 erasure-overdue "creto erase status --addr NODE"
 	done
 	page 0 erasure-overdue "creto retention show"
 	page 0 erasure-overdue "creto retention release" "$HOLD"
