@@ -23,7 +23,7 @@ import (
 	"github.com/creto-systems/creto/server/internal/textid"
 )
 
-// Bounds of messages, in bytes. Only submissions, actions and price books are large.
+// Bounds of messages, in bytes. Only submissions, actions, price books and saved work are large.
 const (
 	maxMessage      = datadir.LargestRequest // that is read: what is beyond is refused by the transport
 	maxLargeMessage = 4 << 20
@@ -35,9 +35,10 @@ const (
 const recheckInterval = time.Second
 
 var largeMethods = map[string]bool{
-	cretov1.EventService_Submit_FullMethodName:   true,
-	cretov1.NodeService_Forward_FullMethodName:   true,
-	cretov1.GatewayService_Record_FullMethodName: true,
+	cretov1.SandboxNodeService_WriteRunWork_FullMethodName: true,
+	cretov1.EventService_Submit_FullMethodName:             true,
+	cretov1.NodeService_Forward_FullMethodName:             true,
+	cretov1.GatewayService_Record_FullMethodName:           true,
 	// These requests contain an action's arguments.
 	cretov1.ApprovalService_RequestApproval_FullMethodName: true,
 	cretov1.ApprovalService_ClaimApproval_FullMethodName:   true,

@@ -3,6 +3,7 @@ package server
 import (
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -14,16 +15,40 @@ import (
 	"github.com/creto-systems/creto/nhi/registry"
 	"github.com/creto-systems/creto/nhi/spiffe"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	"github.com/creto-systems/creto/sandbox/savedwork"
 	"github.com/creto-systems/creto/server/datadir"
 	"github.com/creto-systems/creto/test/lane"
 )
 
 func (r *playedRun) saveWork(from *namedIdentity, text string) error {
 	source := must(spiffe.OpenSource(time.Now, "dev.creto.internal", datadir.SVIDFiles(filepath.Join(from.dir, datadir.SVIDDir))))
-	_, err := cretov1.NewSandboxNodeServiceClient(r.dialAs(0, source, "", true)).WriteRunWork(r.t.Context(), &cretov1.WriteRunWorkRequest{
-		Tenant: r.Tenant[:], Claim: r.id, Sequence: 1, Data: []byte(text), Last: true, Final: true,
-	})
-	return err
+	server := cretov1.NewSandboxNodeServiceClient(r.dialAs(0, source, "", true))
+	parts := slices.Collect(slices.Chunk([]byte(text), savedwork.PartSize))
+	for i, part := range parts {
+		req := &cretov1.WriteRunWorkRequest{Tenant: r.Tenant[:], Claim: r.id, Sequence: 1, Part: uint32(i), Data: part, Last: i == len(parts)-1, Final: true}
+		if _, err := server.WriteRunWork(r.t.Context(), req); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func TestSavedWorkOfSeveralParts(t *testing.T) {
+	lane.Integration(t)
+	e := newFindRunsTest(t)
+	run, work := e.startJob(), strings.Repeat("1234567", savedwork.PartSize/3)
+	e.check(run.saveWork(e.node, work))
+	server := cretov1.NewRunServiceClient(e.dial(0, e.login, false))
+	var got []byte
+	for part, err := range savedwork.Parts(e.Tenant, run.id, func(req *cretov1.ReadRunWorkRequest) (*cretov1.ReadRunWorkResponse, error) {
+		return server.ReadRunWork(t.Context(), req)
+	}) {
+		e.check(err)
+		got = append(got, part.GetData()...)
+	}
+	if page := e.tenant.console(t, e.sue)(200, fmt.Sprint("runs/", run.id, "/work"), nil); string(got) != work || page != work {
+		t.Errorf("got %d bytes from the API and %d from the page, want the %d that were saved", len(got), len(page), len(work))
+	}
 }
 
 func TestOnlyItsPersonReadsSavedWork(t *testing.T) {
