@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"slices"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
 	"github.com/creto-systems/creto/cli/exit"
@@ -51,8 +52,8 @@ func (r *agentRun) runInPublic(ctx context.Context, a *agentClient) error {
 	env.Out, env.Err, r.Command.Stdout, r.Command.Stderr = io.Discard, io.Discard, io.Discard, io.Discard
 	err := r.run(ctx, a)
 	env.Out, env.Err = out, errOut
-	if r.public.run == 0 { // the error is about the job's own settings, and no run's page has it
-		return err
+	if r.public.run == 0 {
+		return publicError(err, false, "the run was refused; the agent's timeline in the console has the cause")
 	}
 	branch, pull := r.outcome.Delivered.GetBranch(), r.outcome.Delivered.GetPullRequest()
 	for _, line := range [][2]string{{"branch", branch}, {"pull request", pull}} {
@@ -67,9 +68,19 @@ func (r *agentRun) runInPublic(ctx context.Context, a *agentClient) error {
 	if err == nil {
 		return printed
 	}
+	return publicError(err, r.outcome.ProgramStarted, fmt.Sprintf("run %d has failed; see its page", r.public.run))
+}
+
+// publicError replaces an error's text if it can have words of the program, a policy or an approver.
+// Any other error is about the job's own settings, and no page has it.
+func publicError(err error, programStarted bool, instead string) error {
+	if err == nil {
+		return nil
+	}
 	failure := cmdenv.Explain(explain(err))
-	if !r.outcome.ProgramStarted { // as above
+	isDecision := slices.Contains([]int{exit.Refused, exit.Quota, exit.Approval}, failure.Code)
+	if !programStarted && !isDecision {
 		return failure
 	}
-	return &exit.Failure{Code: failure.Code, Err: fmt.Errorf("run %d has failed with exit code %d; see its page", r.public.run, failure.Code)}
+	return &exit.Failure{Code: failure.Code, Err: fmt.Errorf("%s (exit code %d)", instead, failure.Code)}
 }

@@ -1,9 +1,14 @@
 package sandbox
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
+
+	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
 )
 
 func TestLogIsPublicUnlessTheJobsRepositoryIsPrivate(t *testing.T) {
@@ -30,6 +35,18 @@ func TestLogIsPublicUnlessTheJobsRepositoryIsPrivate(t *testing.T) {
 	} {
 		if got := hasPublicLog(func(name string) string { return c.env[name] }); got != c.want {
 			t.Errorf("%s: got %t, want %t", name, got, c.want)
+		}
+	}
+}
+
+func TestPublicLogGetsOnlyErrorsAboutTheJob(t *testing.T) {
+	for _, c := range []struct {
+		code           int
+		started, shown bool
+	}{{exit.Local, false, true}, {exit.NotFound, false, true}, {exit.Refused, false, false}, {exit.Quota, false, false}, {exit.Local, true, false}} {
+		got := cmdenv.Explain(publicError(&exit.Failure{Code: c.code, Err: errors.New("MARKER"), Hints: []string{"MARKER"}}, c.started, "failed"))
+		if got.Code != c.code || strings.Contains(got.Text(), "MARKER") != c.shown {
+			t.Errorf("%+v: got %q and the code %d", c, got.Text(), got.Code)
 		}
 	}
 }

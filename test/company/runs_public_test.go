@@ -100,6 +100,7 @@ func TestRunInPublicRepository(t *testing.T) {
 	t.Log("The workload's owner learns what was left out, and reads the answer.")
 	ada.login(t)
 	wantText(t, ada.read(t, c.console("/sandboxes/"+id)), "MARKER-NAME.csv", ".env.local", "the local stash", "Done.")
+	wantText(t, s.restore(t, ada.shell, id, "cat .env.local MARKER-NAME.csv"), "MARKER-SETTINGS\nMARKER-UNTRACKED")
 
 	t.Log("The guide's job starts a round only for a person who can write.")
 	s.Call(gitea.Admin, "PUT "+shopAPI+"/collaborators/cleo", object{"permission": "write"}, nil)
