@@ -16,6 +16,7 @@ import (
 	"github.com/creto-systems/creto/access/oauth"
 	"github.com/creto-systems/creto/access/scim"
 	"github.com/creto-systems/creto/meter"
+	"github.com/creto-systems/creto/meter/customer"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
 	"github.com/creto-systems/creto/oversight/mcpgateway"
@@ -62,7 +63,7 @@ func (s *Server) openAPI(services *grpc.Server, intercept grpc.StreamServerInter
 	a.recorder = &directRecorder{GatewayServiceClient: cretov1.NewGatewayServiceClient(a.conn), service: newUsageService(s), log: s.log, intercept: intercept}
 	h, err := rest.New(context.Background(), rest.Config{
 		Conn: a.conn, Gateway: a.recorder, Headers: serviceHeaders,
-		Resolver: rest.Catalogue{Plain: rest.Plain{NoAccount: s.noAccount}, Config: declarations{s}.eventConfig},
+		Resolver: rest.Catalogue{Plain: rest.Plain{AccountOf: s.accountOf}, Config: declarations{s}.eventConfig},
 		Authenticate: func(ctx context.Context, tenant nhi.ID, token string) (bool, error) {
 			valid, err := s.tokens.Authenticate(ctx, tenant, token)
 			return valid, toStatus(ctx, s.log, "authenticate", err)
@@ -116,24 +117,29 @@ func (s *Server) routes(jsonAPI, grpcWeb, web http.Handler, signIn *oauth.Server
 	})
 }
 
-// noAccount says that a tenant has no account of an id; where the state cannot be read, that is left to Apply. It needs no barrier: a request has passed
-// that of eventConfig.
-func (s *Server) noAccount(tenant, id nhi.ID) bool {
+// accountOf returns the account that an account's or a customer's ID names. If the state cannot be read,
+// it leaves the check to Apply. It needs no barrier: a request has passed that of eventConfig.
+func (s *Server) accountOf(tenant, id nhi.ID) (nhi.ID, bool) {
 	snap, err := s.ledger.Read()
 	if err != nil {
-		return false
+		return id, true
 	}
 	defer snap.Close()
 	t, err := snap.Tenant(tenant)
 	if err != nil {
-		return false
+		return id, true
 	}
 	v, err := snap.View(t)
 	if err != nil {
-		return false
+		return id, true
 	}
-	_, ok := meter.LookupAccount(v, id)
-	return !ok && id != tenant
+	if _, ok := meter.LookupAccount(v, id); ok || id == tenant {
+		return id, true
+	}
+	if c, _, ok := customer.LookupCustomer(v, id, v.NextIndex()); ok {
+		return c.Account, true
+	}
+	return id, false
 }
 
 // stop ends the listener and lets requests under way finish until ctx ends.

@@ -269,6 +269,7 @@ func TestDropInsResolveNames(t *testing.T) {
 		{"an account's id", openMeter, both, "b", s.account.String(), "204", 7},
 		{"again under another token", openMeter, s.token, "b", s.account.String(), "204", 0},
 		{"an external id", openMeter, both, "c", alike, "204", 7},
+		{"a customer's ID", openMeter, both, "f", nhi.ID{5}.String(), "204", 7},
 		{"a token without external ids", lago, s.token, "d", "sub_1", "--kind usage.external", 0},
 		{"a token for nothing else", openMeter, external, "e", s.account.String(), "cannot charge by ID", 0},
 	} {

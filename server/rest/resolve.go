@@ -66,15 +66,20 @@ var (
 // names one of its agent's customers. Any other token that charges one account only charges it under whatever
 // name. A code is the name of a meter, whose quantity is the property "value", a whole number, or 1 without it.
 type Plain struct {
-	// NoAccount says that an id is known to be none of the tenant's accounts: an external id may look like one. Optional.
-	NoAccount func(tenant, id nhi.ID) bool
+	// AccountOf returns the account that an ID names, or false if it is known to name none: an external
+	// ID may look like one. Optional.
+	AccountOf func(tenant, id nhi.ID) (nhi.ID, bool)
 }
 
 // Payer implements Resolver.
 func (p Plain) Payer(_ context.Context, tenant nhi.ID, by *registry.Token, sort kind.Sort, external string) (Payer, error) {
 	id, err := nhi.ParseID(external)
+	isAccount := err == nil
+	if isAccount && p.AccountOf != nil {
+		id, isAccount = p.AccountOf(tenant, id)
+	}
 	if by.Covers(kind.ExternalUsage) && (by.Account.IsZero() || by.Account == tenant) && external != "" {
-		if err != nil || p.NoAccount != nil && p.NoAccount(tenant, id) {
+		if !isAccount {
 			return Payer{Sort: sort, External: external}, nil
 		}
 		if !by.Covers(kind.Usage) || !by.Account.IsZero() && by.Account != id {
@@ -82,7 +87,7 @@ func (p Plain) Payer(_ context.Context, tenant nhi.ID, by *registry.Token, sort 
 		}
 	}
 	switch {
-	case by.HasSubaccounts() && err == nil && (p.NoAccount == nil || !p.NoAccount(tenant, id)):
+	case by.HasSubaccounts() && isAccount:
 		return Payer{Account: id}, nil
 	case by.HasSubaccounts() && external != "":
 		return Payer{Sort: sort, External: external}, nil
