@@ -57,11 +57,13 @@ func (s *Setup) planTenant(ctx context.Context, leader hosts.Probe) (*tenant.Pla
 	s.Invite = "" // a run's second plan must not end the first one's invitation
 	return tenant.NewPlan(ctx, tenant.Config{
 		File: s.File, Recovery: &s.recovery.Data, Prices: s.prices, Cluster: s.hosts.ClientOptions(leader.Addr), Turn: s.turn,
-		Print:      func(line string) { once(s.Print, line) },
-		Warn:       func(line string) { once(s.Log, "warning: "+line) },
-		Kept:       report(finding{kind: kept}),
-		Incomplete: report(finding{kind: pending}),
-		Blocked:    report(finding{kind: blocked}),
+		Print: func(line string) { once(s.Print, line) },
+		Warn:  func(line string) { once(s.Log, "warning: "+line) },
+		Differences: tenant.Differences{
+			Kept:       report(finding{kind: kept}),
+			Incomplete: report(finding{kind: pending}),
+			Blocked:    report(finding{kind: blocked}),
+		},
 		Ask:        s.Offer,
 		TrustNames: s.TrustNames,
 		Login:      s.Login,

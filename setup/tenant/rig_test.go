@@ -108,10 +108,12 @@ func newTenantRig(t *testing.T) *tenantRig {
 		Warn:    func(line string) { r.printed += "warning: " + line + "\n" },
 		Print:   func(line string) { r.printed += line + "\n" },
 
-		Kept:       func(line string) { r.printed += "kept: " + line + "\n" },
-		Blocked:    func(line string) { r.printed += "blocked: " + line + "\n" },
-		Incomplete: func(line string) { r.printed += "incomplete: " + line + "\n" },
-		Ask:        func(string) bool { return false }, // as with --yes --strict-names
+		Differences: Differences{
+			Kept:       func(line string) { r.printed += "kept: " + line + "\n" },
+			Blocked:    func(line string) { r.printed += "blocked: " + line + "\n" },
+			Incomplete: func(line string) { r.printed += "incomplete: " + line + "\n" },
+		},
+		Ask: func(string) bool { return false }, // as with --yes --strict-names
 	}
 	return r
 }

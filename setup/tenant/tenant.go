@@ -22,6 +22,16 @@ const (
 	stepLimit = 2 * time.Minute
 )
 
+// Differences receive the ways in which the tenant does not match the file after a run.
+type Differences struct {
+	// Kept receives each change from the console or CLI that differs from the file, and stays.
+	Kept func(line string)
+	// Incomplete receives each part of the file that waits for people to sign in or confirm.
+	Incomplete func(line string)
+	// Blocked receives each part of the file that a fault keeps from taking effect.
+	Blocked func(line string)
+}
+
 // Config holds the inputs of NewPlan. The fields from TrustNames on are optional.
 type Config struct {
 	File     *spec.File
@@ -34,12 +44,7 @@ type Config struct {
 	Print func(line string)
 	// Warn receives each doubt about the file.
 	Warn func(line string)
-	// Kept receives each change from the console or CLI that differs from the file, and stays.
-	Kept func(line string)
-	// Incomplete receives each part of the file that waits for people to sign in or confirm.
-	Incomplete func(line string)
-	// Blocked receives each part of the file that a fault keeps from taking effect.
-	Blocked func(line string)
+	Differences
 	// Ask returns the operator's answer to a question, or false if nobody can answer.
 	Ask func(question string) bool
 	// TrustNames accepts, with a warning, a person who signs in under a name that the file was waiting for.
