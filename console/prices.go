@@ -56,7 +56,8 @@ type pendingPrices struct {
 // priceProposal is the versions of a book that are approved together.
 type priceProposal struct {
 	Versions []proposedBook
-	Own      bool // the person proposed them, and cannot approve them
+	Own      bool          // the person proposed them, and cannot approve them
+	Mark     *markProposal // the book's proposed kind, which is approved with them; or nil
 }
 
 // proposedBook is a proposed version, and its difference from the one that it would replace.
@@ -80,9 +81,14 @@ func (c *Console) pricesPage(r *request) error {
 	if err != nil {
 		return err
 	}
+	marks, err := pendingMarks(c, r)
+	if err != nil {
+		return err
+	}
 	var proposals []priceProposal
 	for _, id := range slices.Sorted(maps.Keys(pending)) {
-		var p priceProposal
+		p := priceProposal{Mark: takeMark(&marks, id)}
+		p.Own = p.Mark != nil && p.Mark.Own
 		for _, b := range pending[id] {
 			proposed, err := c.fetchBook(r, nhi.Digest(b.GetSha256()))
 			if err != nil {
@@ -99,15 +105,11 @@ func (c *Console) pricesPage(r *request) error {
 		}
 		proposals = append(proposals, p)
 	}
-	marks, err := pendingMarks(c, r)
-	if err != nil {
-		return err
-	}
 	return c.render(r, "prices", page{Title: "Prices", Section: "prices", Data: pendingPrices{Books: proposals, Marks: marks}})
 }
 
 // approvePrices approves exactly the versions that the page showed: the one in the path, and the later
-// ones of a correction in the form.
+// ones of a correction and the proposed kind in the form.
 func (c *Console) approvePrices(r *request) error {
 	_, err := c.confirm(r, func(p *proposal) error {
 		pending, err := c.pendingBooks(r)
@@ -115,9 +117,20 @@ func (c *Console) approvePrices(r *request) error {
 			return err
 		}
 		shown := append([]string{r.PathValue("hash")}, r.PostForm["later"]...)
-		for _, versions := range pending {
-			if !slices.EqualFunc(versions, shown, func(b *cretov1.PriceBook, hash string) bool { return hex.EncodeToString(b.GetSha256()) == hash }) {
+		marks, err := pendingMarks(c, r)
+		if err != nil {
+			return err
+		}
+		for id, versions := range pending {
+			mark := takeMark(&marks, id)
+			if mark.FormValue() != r.PostForm.Get("sales") ||
+				!slices.EqualFunc(versions, shown, func(b *cretov1.PriceBook, hash string) bool { return hex.EncodeToString(b.GetSha256()) == hash }) {
 				continue
+			}
+			if mark != nil { // first, so that selling prices never draw on a budget
+				if err := c.sendMark(r, p, mark); err != nil {
+					return err
+				}
 			}
 			for _, b := range versions {
 				body := kind.BookBody{SHA256: nhi.Digest(b.GetSha256()), ID: b.GetId(), Currency: b.GetCurrency(), Effective: b.GetEffectiveNs()}

@@ -55,11 +55,45 @@ func pendingMarks(c *Console, r *request) ([]markProposal, error) {
 func findMark(c *Console, r *request) (*markProposal, error) {
 	marks, err := pendingMarks(c, r)
 	for _, m := range marks {
-		if m.Hash == r.PathValue("hash") && strconv.FormatBool(m.Sales) == r.PostForm.Get("sales") {
+		if m.Hash == r.PathValue("hash") && m.FormValue() == r.PostForm.Get("sales") {
 			return &m, nil
 		}
 	}
 	return nil, err
+}
+
+// sendMark adds the approval of a mark to a proposal.
+func (c *Console) sendMark(r *request, p *proposal, m *markProposal) error {
+	mark := invoicing.Mark{ID: m.ID, Sales: m.Sales}
+	if c.cfg.Gateway != nil {
+		if gateway := c.cfg.Gateway(r.Tenant); gateway != nil {
+			mark.GatewayBook = gateway.Book
+		}
+	}
+	err := invoicing.MarkBook(r.Context(), c.cfg.Conn, bookPlan{p, r.Tenant}, mark)
+	if refused, ok := errors.AsType[*invoicing.Error](err); ok {
+		return failure(http.StatusConflict, "%s", sentence(refused.Error()))
+	}
+	return err
+}
+
+// takeMark removes the mark of a book from a list and returns it, or nil.
+func takeMark(marks *[]markProposal, id string) *markProposal {
+	i := slices.IndexFunc(*marks, func(m markProposal) bool { return m.ID == id })
+	if i < 0 {
+		return nil
+	}
+	m := (*marks)[i]
+	*marks = slices.Delete(*marks, i, i+1)
+	return &m
+}
+
+// FormValue is what a form that shows the mark sends. It is empty for nil.
+func (m *markProposal) FormValue() string {
+	if m == nil {
+		return ""
+	}
+	return strconv.FormatBool(m.Sales)
 }
 
 // approveMark sends the proposer's event again as this person. The ledger requires a second person.
@@ -72,17 +106,7 @@ func (c *Console) approveMark(r *request) error {
 		if m == nil {
 			return failure(http.StatusConflict, "This proposal was approved or withdrawn in the meantime. Reload the page.")
 		}
-		mark := invoicing.Mark{ID: m.ID, Sales: m.Sales}
-		if c.cfg.Gateway != nil {
-			if gateway := c.cfg.Gateway(r.Tenant); gateway != nil {
-				mark.GatewayBook = gateway.Book
-			}
-		}
-		_, err = invoicing.MarkBook(r.Context(), c.cfg.Conn, bookPlan{p, r.Tenant}, mark)
-		if refused, ok := errors.AsType[*invoicing.Error](err); ok {
-			return failure(http.StatusConflict, "%s", sentence(refused.Error()))
-		}
-		return err
+		return c.sendMark(r, p, m)
 	})
 	if err != nil {
 		return err

@@ -92,15 +92,6 @@ func Children(v ledger.View, parent nhi.ID, limit int) (children []nhi.ID) {
 	return children
 }
 
-// LastMove returns the last leaf that moved an account, or 0.
-func LastMove(v ledger.View) (index uint64) {
-	v.Scan(TableChild, make([]byte, len(nhi.ID{})), nil, false, func(key, _ []byte) bool {
-		index = max(index, binary.BigEndian.Uint64(key[len(key)-8:]))
-		return true
-	})
-	return index
-}
-
 // PathAt is Path as it was at a leaf, and the last leaf up to there that moved an account of it; 0 if none did.
 func PathAt(v ledger.View, account nhi.ID, index uint64) (path []nhi.ID, since uint64, ok bool) {
 	index = min(index, v.NextIndex())

@@ -104,7 +104,7 @@ func (s *managerTenant) testCost(t *testing.T) {
 		account []byte
 		want    string
 	}{
-		"her team":        {s.team[:], "0.003"},
+		"her team":        {s.team[:], "0.009"}, // with what bob used while he was in it
 		"the root":        {s.Tenant[:], "0"},
 		"a former member": {s.bob.agent.account[:], "0"},
 	} {

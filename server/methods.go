@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"github.com/creto-systems/creto/ledger"
+	meterkind "github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi/authz/roles"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
@@ -311,11 +312,20 @@ func listsRestores(req any) bool {
 	return r.GetFilter().GetKind() == ledger.KindTenantRestored
 }
 
+// listsMarks reports whether a request asks only for the marks of price books. Whoever approves a book
+// reads its proposed kind from them.
+func listsMarks(req any) bool {
+	r, _ := req.(*cretov1.ListEventsRequest)
+	return r.GetFilter().GetKind() == meterkind.BookMark
+}
+
 // more are the actions that a request asks for besides its method's.
 func more(req any) []roles.Action {
 	var out []roles.Action
 	if listsCalls(req) {
 		out = append(out, roles.MeterSplit)
+	} else if listsMarks(req) {
+		out = append(out, roles.MeterRead)
 	} else if r, ok := req.(interface{ GetWithPayload() bool }); ok && r.GetWithPayload() && !listsRestores(req) {
 		out = append(out, roles.EventPayload)
 	}

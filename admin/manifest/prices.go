@@ -92,6 +92,10 @@ func planPrices(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.I
 	if err != nil {
 		return nil, err
 	}
+	known := make(map[string]bool)
+	for _, b := range current {
+		known[b.GetId()] = true
+	}
 	for _, book := range spec.Prices {
 		b := book.body
 		var old *cretov1.PriceBook
@@ -103,6 +107,10 @@ func planPrices(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.I
 				return nil, fmt.Errorf("price book %s: %w", book.File, err)
 			}
 		}
+		marks, err := planKind(ctx, conn, tenant, spec, book, !known[b.ID])
+		if err != nil {
+			return nil, fmt.Errorf("price book %s: %w", book.File, err)
+		}
 		step := Change{Diff: Diff{Resource: "price book", Name: bookName(b.ID, b.Effective), To: bookText(b.Currency, b.SHA256[:])}}
 		same := old.GetId() == b.ID && old.GetCurrency() == b.Currency && old.GetEffectiveNs() == b.Effective
 		switch active := old.GetActivatedIndex() != 0; {
@@ -111,6 +119,7 @@ func planPrices(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.I
 		case active && replaced(old):
 			step.Action, step.From = Extra, "replaced by another book"
 		case active:
+			plan = append(plan, marks...)
 			continue
 		case same:
 			step.Action, step.From = Pending, "proposed"
@@ -121,7 +130,7 @@ func planPrices(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.I
 		if step.Action != Extra {
 			step.Approval = &Approval{BookID: b.ID, Source: cmp.Or(book.File, book.SHA256)}
 		}
-		plan = append(plan, step)
+		plan = append(append(plan, step), marks...)
 	}
 	for _, b := range current {
 		// A book that another follows is history, unless it has ended one of the files.
@@ -131,4 +140,34 @@ func planPrices(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.I
 		}
 	}
 	return plan, nil
+}
+
+// planKind returns the step that proposes the kind of a book's file, if it needs one. The first file of
+// a book that states a kind speaks for its other versions.
+func planKind(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID, spec *Manifest, book *Book, isNew bool) ([]Change, error) {
+	if book.content == nil {
+		return nil, nil
+	}
+	id, stated := book.content.ID, book.content.Kind
+	if i := slices.IndexFunc(spec.Prices, func(o *Book) bool { return o.content != nil && o.content.ID == id && o.content.Kind != "" }); i >= 0 && spec.Prices[i] != book {
+		if first := spec.Prices[i]; stated != "" && stated != first.content.Kind {
+			return nil, fmt.Errorf("its kind is %s, but %s has the same ID and the kind %s", stated, first.File, first.content.Kind)
+		}
+		return nil, nil
+	}
+	if i := slices.IndexFunc(spec.Prices, func(o *Book) bool { return o.body.ID != id }); i >= 0 && isNew && stated == "" {
+		return nil, invoicing.NoKind(id, fmt.Sprintf("the files also have the book %q", spec.Prices[i].body.ID))
+	}
+	if !isNew && stated == "" {
+		return nil, nil
+	}
+	mark, err := invoicing.PlanMark(ctx, conn, tenant, book.content, "")
+	if mark == nil || err != nil {
+		return nil, err
+	}
+	return []Change{{
+		Diff: Diff{Action: Propose, Resource: "price book kind", Name: id, To: stated}, Approval: &Approval{BookID: id, Source: book.File},
+		kind: kind.BookMark, body: kind.MarkBody{SHA256: book.body.SHA256, ID: id, Sales: mark.Sales}.Encode,
+		options: []creto.EventOption{creto.WithLink(nhi.LinkID{}), creto.WithAccount(tenant)},
+	}}, nil
 }

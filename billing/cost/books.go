@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -133,38 +132,42 @@ func (q *Question) selects(t billing.BookTerm) bool {
 	return (q.BookID == "" && !t.Sales || t.ID == q.BookID) && (q.Currency == "" || t.Currency == q.Currency)
 }
 
-// chooseVersions returns the versions of the one book that prices a query, clipped to its range.
-func chooseVersions(v ledger.View, q Question, now int64) ([]billing.BookTerm, error) {
+// versionsInRange returns the versions of all books that are in force in a query's range, clipped to it.
+func versionsInRange(v ledger.View, q Question, now int64) []billing.BookTerm {
 	// A version that begins in the future has priced nothing yet.
 	end := max(min(q.To, now+1), q.From+1)
 	terms := billing.BooksInForceBefore(v, q.From, end, cmp.Or(q.before, v.NextIndex()))
-	sales := slices.ContainsFunc(terms, func(t billing.BookTerm) bool { return t.Sales })
-	terms = slices.DeleteFunc(terms, func(t billing.BookTerm) bool { return !q.selects(t) })
-	var ids []string
-	for _, t := range terms {
-		ids = append(ids, fmt.Sprintf("%q", t.ID))
-	}
-	switch ids = slices.Compact(ids); {
-	case len(ids) == 0 && q.before != 0: // a statement lists the usage without prices
-		return nil, nil
-	case len(ids) == 0 && q.BookID+q.Currency != "":
-		return nil, noBook("no approved price book with this ID or currency is in force in the time range: see `creto price books`")
-	case len(ids) == 0 && sales:
-		return nil, noBook("only selling prices are in force in the time range: choose a book by its ID, or publish one with costs")
-	case len(ids) == 0:
-		return nil, noBook("no approved price book is in force in the time range, so spend is not measured: publish and approve one, or pass one with the query")
-	case len(ids) > 1:
-		return nil, noBook("several price books are in force (%s): choose one by its ID", strings.Join(ids, ", "))
-	case len(terms) > maxVersions:
-		return nil, noBook("the time range spans more than %d versions of price book %s: narrow it", maxVersions, ids[0])
-	}
 	for i := range terms {
-		t := &terms[i]
-		if t.Currency != terms[0].Currency {
-			return nil, noBook("price book %s changes its currency at %s: query the times before and after separately",
-				ids[0], time.Unix(0, t.From).UTC().Format(time.RFC3339))
+		terms[i].From, terms[i].Until = max(terms[i].From, q.From), min(terms[i].Until, q.To)
+	}
+	return terms
+}
+
+// chooseVersions returns the versions of the books that price a query, by ID and then by time.
+func chooseVersions(v ledger.View, q Question, now int64) ([]billing.BookTerm, error) {
+	terms := versionsInRange(v, q, now)
+	sales := slices.ContainsFunc(terms, func(t billing.BookTerm) bool { return t.Sales })
+	switch terms = slices.DeleteFunc(terms, func(t billing.BookTerm) bool { return !q.selects(t) }); {
+	case len(terms) == 0 && q.before != 0: // a statement lists the usage without prices
+		return nil, nil
+	case len(terms) == 0 && q.BookID+q.Currency != "":
+		return nil, noBook("no approved price book with this ID or currency is in force in the time range: see `creto price books`")
+	case len(terms) == 0 && sales:
+		return nil, noBook("only selling prices are in force in the time range: choose a book by its ID, or publish one with costs")
+	case len(terms) == 0:
+		return nil, noBook("no approved price book is in force in the time range, so spend is not measured: publish and approve one, or pass one with the query")
+	}
+	for i, t := range terms {
+		switch first := terms[0]; {
+		case i >= maxVersions && terms[i-maxVersions].ID == t.ID:
+			return nil, noBook("the time range spans more than %d versions of price book %q: narrow it", maxVersions, t.ID)
+		case t.Currency == first.Currency:
+		case t.ID == first.ID:
+			return nil, noBook("price book %q changes its currency at %s: query the times before and after separately",
+				t.ID, time.Unix(0, t.From).UTC().Format(time.RFC3339))
+		default:
+			return nil, noBook("several price books are in force (%q in %s, %q in %s): choose one by its ID", first.ID, first.Currency, t.ID, t.Currency)
 		}
-		t.From, t.Until = max(t.From, q.From), min(t.Until, q.To)
 	}
 	return terms, nil
 }

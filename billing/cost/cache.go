@@ -45,7 +45,7 @@ func cacheKey(windows []*window, closed bool) string {
 	if closed {
 		to = w.q.To
 	}
-	return fmt.Sprintf("%s %d %d %x %q %t %t", w.tenant.ID, from, to, w.q.Book.Hash(), w.q.GroupBy, w.q.AtTimeOfUse, w.q.realPrices)
+	return fmt.Sprintf("%s %d %d %q %t%s", w.tenant.ID, from, to, w.q.GroupBy, w.q.realPrices, w.share.key())
 }
 
 // entry returns the entry of a key, and evicts those that no longer fit.

@@ -61,9 +61,9 @@ func (c *company) call(i int) {
 func (c *company) reports() map[string]Question {
 	model, session := []string{kind.DimModel}, []string{kind.DimSession}
 	return map[string]Question{
-		"all":      {Options: c.options, GroupBy: model, AtTimeOfUse: true, topAccounts: new(uint32(5)), topLinks: new(uint32(5))},
-		"person":   {Options: c.options, GroupBy: model, AtTimeOfUse: true, Owner: c.people[0].ID},
-		"team":     {Options: c.options, GroupBy: model, AtTimeOfUse: true, Account: c.teams[0]},
+		"all":      {Options: c.options, GroupBy: model, topAccounts: new(uint32(5)), topLinks: new(uint32(5))},
+		"person":   {Options: c.options, GroupBy: model, Owner: c.people[0].ID},
+		"team":     {Options: c.options, GroupBy: model, Account: c.teams[0]},
 		"models":   {Options: c.options, GroupBy: model, topAccounts: new(uint32), topLinks: new(uint32)},
 		"sessions": {Options: c.options, GroupBy: session, Agent: c.agents[0].ID},
 	}
@@ -148,11 +148,11 @@ func TestCacheEqualsScan(t *testing.T) {
 			if step%20 == 0 {
 				questions = append(questions, h.randomQuestion(books[[]int{2, 2, 3, 4, 0, 1}[step/20]:][:1]))
 			}
-			for i, q := range questions {
+			for _, q := range questions {
 				if r.IntN(3) == 0 {
 					continue
 				}
-				q.Spenders, q.From, q.AtTimeOfUse = nil, q.From-q.From%int64(time.Hour), (uint64(i+i/4)+seed)%2 == 0
+				q.Spenders, q.From = nil, q.From-q.From%int64(time.Hour)
 				q.To, q.topLinks = pick(r, 0, 0, 0, q.To), pick(r, nil, new(uint32))
 				switch r.IntN(3) {
 				case 0:
@@ -214,7 +214,7 @@ func TestCacheFollowsLateCallsAndNewPrices(t *testing.T) {
 			f.call(1 + r.Uint64N(99))
 		}
 		for i := range 4 { // the range starts before the book, so it has two windows
-			q := Question{GroupBy: []string{kind.DimModel}, AtTimeOfUse: i%2 == 0, Account: pick(r, nhi.ID{}, nhi.ID{}, f.eng)}
+			q := Question{GroupBy: []string{kind.DimModel}, Account: pick(r, nhi.ID{}, nhi.ID{}, f.eng)}
 			q.To = []int64{0, dateOf(f.Now).start()}[i/2]
 			want, wantErr := h.query(q)
 			q.Cache = cache

@@ -38,26 +38,24 @@ var (
 	ErrNoLink    = errors.New("link does not exist")
 )
 
-// Question asks what was spent.
+// Question asks what was spent. Each cost has the place in the account tree that its account had at
+// the time of use. A model call's time is that of its reservation.
 type Question struct {
 	Account  nhi.ID     // with its descendants; zero = the whole tenant
 	Link     nhi.LinkID // with the links below it; zero = all
 	From, To int64      // ns of consensus time, half-open; To 0 = up to now
-	// Book prices the whole range. If it is nil, Query uses the stored book in force at each time.
+	// Book prices the whole range. If it is nil, Query uses the stored books in force at each time.
 	Book     *price.Book
 	Progress scan.Progress // lifts the bound on leaves
 	// ByChain makes Figure include what a verifier needs to compute the cost of each delegation chain.
 	ByChain bool
 
 	// Only Query uses the following fields, except that ByChain needs Options.
-	BookID, Currency string   // select a stored book if several are in force
+	BookID, Currency string   // select stored books; by default, all that have costs
 	Agent            nhi.ID   // zero = all
 	Owner            nhi.ID   // the root of the chain, or who acted without one; zero = all
 	GroupBy          []string // dimensions
 	GroupValues      []string // of GroupBy, in the same order; empty = all groups
-	// AtTimeOfUse places each cost in the account tree as it was then. A model call's time is that
-	// of its reservation.
-	AtTimeOfUse bool
 	Options
 
 	topAccounts, topLinks, topGroups *uint32 // see QueryCostRequest
@@ -68,6 +66,10 @@ type Question struct {
 	realPrices bool
 	// noCarry starts recurring meters at zero, so that no leaf before the range is read.
 	noCarry bool
+	// alone keeps the meters that only other books than BookID price.
+	alone bool
+	// unlabeled does not divide costs by their time of use, as the verifier of a proof does not.
+	unlabeled bool
 }
 
 // Options are what a server contributes to every query. All are optional.
@@ -94,12 +96,10 @@ type Answer struct {
 	Whole bool
 	// ReversedLater is how many of the tenant's leaves of the window were taken back after it. They are left out, as an adjustment leaves them out.
 	ReversedLater uint64
-	// MovedAccounts counts the accounts whose costs AtTimeOfUse would place elsewhere.
-	MovedAccounts int
-	// Restated is set with AtTimeOfUse if the range's statement can have another total.
+	// Restated is set if the range's statement can have another total.
 	Restated bool
 	Groups   []Group    // the most expensive first
-	Books    []UsedBook // in time order; at least one
+	Books    []UsedBook // by their start; at least one
 	// OmittedGroups counts the groups with a value that a request's top_groups has left out.
 	OmittedGroups uint32
 	// Undeclared is set if usage cannot be grouped or selected, because it did not log a dimension.
@@ -138,7 +138,7 @@ type Charge struct {
 	SalesOnly              bool // it has no charge because only selling prices cover it
 }
 
-// Account is what an account costs at one position in the tree. With AtTimeOfUse it can have several.
+// Account is what an account costs at one position in the tree. One that has moved has several.
 type Account struct {
 	ID, Parent nhi.ID // no parent at the first
 	Depth      int
@@ -167,7 +167,7 @@ func Query(ctx context.Context, s *ledger.Snapshot, t ledger.Tenant, q Question,
 	for _, w := range windows {
 		a.Whole = a.Whole && w.whole
 		for index, by := range w.back {
-			if index >= w.first && by >= last.end {
+			if index >= w.first && by >= last.end && w.q.Book.ID == last.q.Book.ID {
 				a.ReversedLater++
 			}
 		}
@@ -175,6 +175,7 @@ func Query(ctx context.Context, s *ledger.Snapshot, t ledger.Tenant, q Question,
 			a.Books = append(a.Books, UsedBook{cmp.Or(w.stored, w.q.Book), w.q.From, w.q.To})
 		}
 	}
+	slices.SortStableFunc(a.Books, func(x, y UsedBook) int { return cmp.Compare(x.From, y.From) })
 	empty := *a
 	if err := q.Cache.answer(ctx, a, windows, now); err != nil {
 		return nil, err
@@ -192,24 +193,25 @@ func Query(ctx context.Context, s *ledger.Snapshot, t ledger.Tenant, q Question,
 	if err := a.markSalesOnly(ctx, q, windows, now); err != nil {
 		return nil, err
 	}
-	if q.AtTimeOfUse {
-		r, err := newRevisions(s, t, Question{From: q.From, To: last.q.To, Options: q.Options})
-		if err != nil {
-			return nil, err
-		}
-		a.Restated = r.restated()
+	r, err := newRevisions(s, t, Question{From: q.From, To: last.q.To, Options: q.Options})
+	if err != nil {
+		return nil, err
 	}
+	a.Restated = r.restated()
 	return a, nil
 }
 
-// plan divides a question's time range into one window for each price book.
+// plan divides a question's time range into one window for each version of each price book.
 func plan(s *ledger.Snapshot, t ledger.Tenant, q Question, now int64) ([]*window, error) {
 	if err := q.check(now); err != nil {
 		return nil, err
 	}
 	if q.Book != nil {
 		w, err := begin(s, t, q, now)
-		return []*window{w}, err
+		if err != nil {
+			return nil, err
+		}
+		return []*window{w}, divide([]*window{w}, nil)
 	}
 	v, err := s.View(t)
 	if err != nil {
@@ -232,23 +234,25 @@ func plan(s *ledger.Snapshot, t ledger.Tenant, q Question, now int64) ([]*window
 			return ErrLong
 		}
 		if len(windows) > 0 {
-			w.paths, w.positions, w.chains, w.links = windows[0].paths, windows[0].positions, windows[0].chains, windows[0].links
+			w.positions, w.chains, w.links = windows[0].positions, windows[0].chains, windows[0].links
 		}
 		windows = append(windows, w)
 		return nil
 	}
-	first := billing.BookTerm{From: q.To}
-	if len(terms) > 0 {
-		first = terms[0]
-	}
-	if q.From < first.From {
-		if err := add(&price.Book{ID: first.ID, Currency: first.Currency}, q.From, first.From); err != nil {
-			return nil, err
-		}
-		windows[0].unpriced = true
+	if len(terms) == 0 {
+		terms = []billing.BookTerm{{From: q.To}}
 	}
 	books := cmp.Or(q.Books, new(Books))
-	for _, term := range terms {
+	for i, term := range terms {
+		if (i == 0 || terms[i-1].ID != term.ID) && q.From < term.From {
+			if err := add(&price.Book{ID: term.ID, Currency: term.Currency}, q.From, term.From); err != nil {
+				return nil, err
+			}
+			windows[len(windows)-1].unpriced = true
+		}
+		if term.ID == "" {
+			break
+		}
 		_, stored, err := books.load(v, term)
 		book := stored
 		if err == nil && q.realPrices {
@@ -262,7 +266,11 @@ func plan(s *ledger.Snapshot, t ledger.Tenant, q Question, now int64) ([]*window
 		}
 		windows[len(windows)-1].stored = stored
 	}
-	return windows, nil
+	others, err := otherBooks(s, v, q, windows, now)
+	if err != nil {
+		return nil, err
+	}
+	return windows, divide(windows, others)
 }
 
 // check validates a question and gives an open time range its end.
@@ -298,8 +306,8 @@ type window struct {
 	opening   *invoice.Opening  // of recurring meters, once costs has run
 	carryFrom uint64            // leaves from here on give the opening state
 	back      map[uint64]uint64 // leaves that are left out, with those that take them back
+	share     *share            // of the usage, beside the query's other books
 
-	paths     map[nhi.ID][]nhi.ID   // the root first
 	positions map[nhi.ID][]position // the latest first
 	chains    map[nhi.LinkID][]*registry.LinkRecord
 	links     map[nhi.LinkID]*registry.LinkRecord
@@ -319,7 +327,7 @@ func begin(s *ledger.Snapshot, t ledger.Tenant, q Question, now int64) (*window,
 		return nil, err
 	}
 	w := &window{
-		snap: s, view: v, tenant: t, q: q, paths: make(map[nhi.ID][]nhi.ID), chains: make(map[nhi.LinkID][]*registry.LinkRecord),
+		snap: s, view: v, tenant: t, q: q, chains: make(map[nhi.LinkID][]*registry.LinkRecord),
 		links: make(map[nhi.LinkID]*registry.LinkRecord), earlier: make(map[uint64]invoice.SandboxOwner), positions: make(map[nhi.ID][]position),
 	}
 	if _, ok := meter.LookupAccount(v, q.Account); !ok {
@@ -361,7 +369,7 @@ func (w *window) costs(ctx context.Context, fn func(invoice.Cost) error) (*invoi
 	var failed error
 	d, err := w.draft(ctx, func(c invoice.Cost) {
 		if failed == nil {
-			failed = fn(c)
+			failed = w.pass(c, fn)
 		}
 	})
 	if err != nil {
@@ -391,7 +399,10 @@ func (w *window) draft(ctx context.Context, fn func(invoice.Cost)) (*invoice.Dra
 	}
 	d.Split(fn)
 	d.GroupBy(w.q.GroupBy)
-	if w.q.AtTimeOfUse { // so that a statement and the cost by model share their rollups
+	if w.countsReported() {
+		d.CountReported(w.share.inForce)
+	}
+	if !w.q.unlabeled { // so that a statement and the cost by model share their rollups
 		d.GroupBy(append(slices.Clip(w.q.GroupBy), kind.DimProvider))
 	}
 	return d, nil
@@ -518,19 +529,6 @@ func (w *window) account(o invoice.Origin) nhi.ID {
 		return o.Account
 	}
 	return w.tenant.ID
-}
-
-func (w *window) path(account nhi.ID) []nhi.ID {
-	if p, ok := w.paths[account]; ok {
-		return p
-	}
-	p, ok := meter.Path(w.view, account, nil)
-	if !ok {
-		p = []nhi.ID{w.tenant.ID}
-	}
-	slices.Reverse(p)
-	w.paths[account] = p
-	return p
 }
 
 // chain returns the links from the root of a chain down to its last; none for the zero link.

@@ -234,7 +234,7 @@ func TestEveryCostOnce(t *testing.T) {
 	if d := cmp.Diff(want, got); d != "" {
 		t.Errorf("by product (-want +got):\n%s", d)
 	}
-	red := h.ask(Question{Account: h.red})
+	red, blue := h.ask(Question{Account: h.red}), h.ask(Question{Account: h.blue})
 
 	// The red team moves below the blue one, the bot gets another boss, and somebody says whose the unknown id is.
 	h.ok(kind.MoveAccountBody{Account: h.red, Parent: h.blue}, kind.MoveAccount)
@@ -247,9 +247,8 @@ func TestEveryCostOnce(t *testing.T) {
 	if moved := h.ask(Question{Account: h.red}); !moved.Amount.Equal(red.Amount) || moved.Amount.IsZero() {
 		t.Errorf("the team that moved: got %s, want %s as before", moved.Amount, red.Amount)
 	}
-	blue := h.ask(Question{Account: h.blue})
-	if blue.Amount.Less(red.Amount.Add(price.MustParse("1.77"))) || len(blue.Accounts) != 2 || blue.Accounts[1].ID != h.red || blue.Accounts[1].Parent != h.blue {
-		t.Errorf("got %s for %+v, want the blue team with the red one below it, and what the id has used", blue.Amount, blue.Accounts)
+	if got := h.ask(Question{Account: h.blue}); !got.Amount.Equal(blue.Amount) || len(got.Accounts) != 1 {
+		t.Errorf("got %s for %+v, want only the blue team's own %s", got.Amount, got.Accounts, blue.Amount)
 	}
 	h.use(other, h.bot, h.red, "llm_tokens_input", 10, "l")
 	check("used on")

@@ -5,7 +5,7 @@
 //
 // Invariants:
 //   - The products, the accounts' direct costs and the links' direct costs each add up to the answer's amount, exactly.
-//   - Of the whole tenant, that is the net amount of the invoice for the same window, book and state.
+//   - Of the whole tenant, that is the net amount of the invoice for the same window, book and state, plus reported money.
 //   - The amounts of accounts that do not lie below one another add up: prices by tiers are the whole tenant's, shared by units.
 //
 // A statement is a period's cost by day, team, person, agent and model. It reads only the leaves before

@@ -3,6 +3,7 @@ package cost
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -12,14 +13,19 @@ import (
 	"github.com/creto-systems/creto/meter/kind"
 )
 
+var errMoved = errors.New("an account moved into or out of this one during the time range: prove the times before and after the move separately")
+
 // Figure makes one sum of what a question is about, an account or a link, that can be added up again from the log: of one meter, or of all
 // for "".
 func Figure(ctx context.Context, s *ledger.Snapshot, t ledger.Tenant, q Question, meter string, now int64) (*invoice.Figure, error) {
 	if !q.Account.IsZero() && !q.Link.IsZero() {
 		return nil, &kind.InvalidError{Field: "account", Reason: "cannot be combined with link"}
 	}
-	q.Rollups, q.AtTimeOfUse = nil, false // a proof depends on the log alone
+	q.Rollups, q.unlabeled = nil, true // a proof depends on the log alone
 	w, err := begin(s, t, q, now)
+	if err == nil {
+		err = divide([]*window{w}, nil)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -33,21 +39,27 @@ func Figure(ctx context.Context, s *ledger.Snapshot, t ledger.Tenant, q Question
 	}
 	f.Meters = w.meters
 	var costs []invoice.Cost
-	from := make(map[invoice.Origin]bool)
 	if _, err := w.costs(ctx, func(c invoice.Cost) error {
 		if meter != "" && c.Meter != meter {
 			return nil
 		}
 		costs = append(costs, c)
-		path, _, err := w.counts(&c, w.takeUse(&c).path)
-		if path != nil {
-			from[c.From] = true
+		if w.q.Account != t.ID {
+			return nil
 		}
+		_, err := w.chain(c.Link)
 		return err
 	}); err != nil {
 		return nil, err
 	}
 	f.Opening = w.opening
+	if w.q.Account != t.ID {
+		from, err := w.origins(ctx, meter)
+		if err != nil {
+			return nil, err
+		}
+		f.Of(q.Account, from)
+	}
 	var bodies [][]byte
 	for _, l := range w.links {
 		bodies = append(bodies, l.Body)
@@ -58,11 +70,8 @@ func Figure(ctx context.Context, s *ledger.Snapshot, t ledger.Tenant, q Question
 			f.EarlierSandboxes = append(f.EarlierSandboxes, w.earlier[claim])
 		}
 	}
-	switch {
-	case !q.Link.IsZero():
+	if !q.Link.IsZero() {
 		f.Under(q.Link, bodies)
-	case w.q.Account != t.ID:
-		f.Of(q.Account, slices.Collect(maps.Keys(from)))
 	}
 	sum, err := invoice.NewSum(f)
 	if err != nil {
@@ -73,4 +82,27 @@ func Figure(ctx context.Context, s *ledger.Snapshot, t ledger.Tenant, q Question
 	}
 	sum.Write(f)
 	return f, nil
+}
+
+// origins returns the sources whose costs belong to the window's account at their time of use. A figure
+// counts a source whole or not at all.
+func (w *window) origins(ctx context.Context, meter string) (from []invoice.Origin, err error) {
+	labeled, inside := *w, make(map[invoice.Origin]bool)
+	labeled.q.unlabeled = false
+	_, err = labeled.costs(ctx, func(c invoice.Cost) error {
+		if meter != "" && c.Meter != meter {
+			return nil
+		}
+		path, _, err := w.counts(&c, labeled.takeUse(&c).path)
+		is := path != nil
+		switch was, seen := inside[c.From]; {
+		case seen && was != is:
+			return errMoved
+		case !seen && is:
+			from = append(from, c.From)
+		}
+		inside[c.From] = is
+		return err
+	})
+	return from, err
 }

@@ -27,7 +27,6 @@ type Preparer struct {
 type report struct {
 	slot          uint32
 	book, groupBy string
-	atTimeOfUse   bool
 }
 
 // prepareTime limits how long one snapshot is held.
@@ -45,7 +44,7 @@ func (p *Preparer) Prepare(ctx context.Context) error {
 		slot, errs = t.Slot, append(errs, err)
 		for _, book := range books {
 			// The console's spend page and statements, then `creto usage cost`.
-			for _, r := range []report{{slot, book, "model", true}, {slot, book, "model", false}, {slot, book, "", false}} {
+			for _, r := range []report{{slot, book, "model"}, {slot, book, ""}} {
 				if err := p.prepareReport(ctx, *t, r, now); err != nil {
 					errs = append(errs, fmt.Errorf("tenant %s, price book %q: %w", t.ID, book, err))
 				}
@@ -98,7 +97,7 @@ func (p *Preparer) prepareReport(ctx context.Context, t ledger.Tenant, r report,
 	}
 	defer func() { p.next[r] = from }()
 	for !from.After(now) {
-		q := Question{From: from.UnixNano(), BookID: r.book, GroupBy: strings.Fields(r.groupBy), AtTimeOfUse: r.atTimeOfUse, Options: p.Options, Progress: p.Progress}
+		q := Question{From: from.UnixNano(), BookID: r.book, GroupBy: strings.Fields(r.groupBy), Options: p.Options, Progress: p.Progress}
 		reached, err := p.build(ctx, t, q)
 		switch from = reached.Truncate(day); {
 		case ctx.Err() != nil:

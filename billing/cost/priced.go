@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"github.com/creto-systems/creto/billing/invoice"
-	"github.com/creto-systems/creto/meter"
 	"github.com/creto-systems/creto/meter/price"
 	"github.com/creto-systems/creto/nhi"
 )
@@ -22,7 +21,7 @@ type pricedRange struct {
 	rows  int
 
 	sources map[sourceKey]*source
-	byID    map[nhi.ID][]*source // by agent, by owner, and by each account that is or was above
+	byID    map[nhi.ID][]*source // by agent, by owner, and by each account that was above
 	sums    map[trees]*totals    // of queries without filters
 }
 
@@ -45,16 +44,15 @@ type line struct {
 
 // update returns p with the new leaves added, or else the windows priced again. p may be nil.
 func (p *pricedRange) update(ctx context.Context, windows []*window, closed bool) (*pricedRange, error) {
-	last, moved := windows[len(windows)-1], uint64(0)
-	if !last.q.AtTimeOfUse {
-		moved = meter.LastMove(last.view)
-	}
-	basis := fmt.Sprint(moved)
+	last, basis := windows[len(windows)-1], ""
 	for _, w := range windows { // reversals are never undone, so their number identifies them
-		basis += fmt.Sprintf(" %d %d %x %#v", w.first, len(w.back), w.q.Book.Hash(), w.meters)
+		basis += fmt.Sprintf(" %d %d %t", w.first, len(w.back), w.countsReported())
 	}
-	if p != nil && p.basis == basis && (p.end == last.end || !closed && moved < p.end) {
-		if ok, err := p.extend(ctx, len(windows)-1, last); ok || err != nil {
+	for _, s := range last.share.all {
+		basis += fmt.Sprintf(" %#v", s.meters)
+	}
+	if p != nil && p.basis == basis && (p.end == last.end || !closed) {
+		if ok, err := p.extend(ctx, windows); ok || err != nil {
 			return p, err
 		}
 	}
@@ -70,14 +68,29 @@ func (p *pricedRange) update(ctx context.Context, windows []*window, closed bool
 	return p, nil
 }
 
-// extend adds the last window's new leaves. It returns false if earlier costs may have changed.
-func (p *pricedRange) extend(ctx context.Context, index int, w *window) (bool, error) {
-	if w.end == p.end || w.end-p.end > maxNewLeaves {
-		return w.end == p.end, nil
+// extend adds the new leaves to the last window of each book. It returns false if earlier costs may
+// have changed.
+func (p *pricedRange) extend(ctx context.Context, windows []*window) (bool, error) {
+	end := windows[len(windows)-1].end
+	if end == p.end || end-p.end > maxNewLeaves {
+		return end == p.end, nil
 	}
 	ctx = context.WithoutCancel(ctx) // giving up would discard the range
+	for i, w := range windows {
+		if i+1 < len(windows) && windows[i+1].q.Book.ID == w.q.Book.ID {
+			continue
+		}
+		if ok, err := p.extendWindow(ctx, i, w); !ok {
+			return false, err
+		}
+	}
+	p.end = end
+	return true, nil
+}
+
+func (p *pricedRange) extendWindow(ctx context.Context, index int, w *window) (bool, error) {
 	all := *w
-	all.q = Question{Account: w.tenant.ID, Book: w.q.Book, GroupBy: w.q.GroupBy, AtTimeOfUse: w.q.AtTimeOfUse, Options: w.q.Options}
+	all.q = Question{Account: w.tenant.ID, Book: w.q.Book, GroupBy: w.q.GroupBy, Options: w.q.Options}
 	var costs []invoice.Cost
 	d, err := all.draft(ctx, func(c invoice.Cost) { costs = append(costs, c) })
 	if err != nil {
@@ -97,12 +110,11 @@ func (p *pricedRange) extend(ctx context.Context, index int, w *window) (bool, e
 	// Fees that are due without usage are already counted.
 	for _, c := range slices.DeleteFunc(costs, func(c invoice.Cost) bool { return c.Events == 0 }) {
 		for _, add := range adders {
-			if err := add(c); err != nil {
+			if err := w.pass(c, add); err != nil {
 				return false, err
 			}
 		}
 	}
-	p.end = w.end
 	return true, nil
 }
 
@@ -131,20 +143,13 @@ func (p *pricedRange) insert(s *source, w *window, c invoice.Cost) error {
 	if err != nil {
 		return fmt.Errorf("find chain of %s: %w", c.Link, err)
 	}
-	ids, account := append([]nhi.ID{c.Agent}, w.takeUse(&c).path...), w.account(c.From)
+	ids := append([]nhi.ID{c.Agent}, w.takeUse(&c).path...)
 	if len(chain) > 0 {
 		ids = append(ids, chain[0].Link.Issuer)
-	}
-	for end := w.end; !w.q.AtTimeOfUse && end > w.first; { // for movedSinceUse
-		at := w.positionAt(account, end-1)
-		ids, end = append(ids, at.path...), at.since
 	}
 	slices.SortFunc(ids, func(a, b nhi.ID) int { return slices.Compare(a[:], b[:]) })
 	for _, id := range slices.Compact(ids) {
 		p.byID[id] = append(p.byID[id], s)
-	}
-	if c.From.External != (nhi.Digest{}) && !w.q.AtTimeOfUse {
-		p.basis = "" // the ID can be mapped to another account at any time
 	}
 	p.sources[s.sourceKey] = s
 	return nil

@@ -56,6 +56,5 @@ func TestRealPriceReplacesTheEstimateFromTheFirstCall(t *testing.T) {
 		"2026-02-03 data ada bot main claude-opus-6 0 0 0 -0.5 USD adjustment 2026-01-30",
 		"2026-02-05 data ada bot main claude-opus-6 100 0 0 5 USD")
 	cost := monthOf(time.January)
-	cost.AtTimeOfUse = true
-	f.wantAccounts(cost, "=1.5/1 data=1.5/1 own=1.5/1 moved=0 restated=true")
+	f.wantAccounts(cost, "=1.5/1 data=1.5/1 own=1.5/1 restated=true")
 }

@@ -52,7 +52,7 @@ func newRoller(w *window, d *invoice.Draft) *roller {
 	}
 	return &roller{
 		window: w, draft: d, omitted: slices.Sorted(maps.Keys(w.back)),
-		shape: fmt.Sprintf("%x %x %q %t", w.tenant.ID[:], shape[:], slices.Sorted(maps.Keys(w.q.Spenders)), w.q.AtTimeOfUse),
+		shape: fmt.Sprintf("%x %x %q", w.tenant.ID[:], shape[:], slices.Sorted(maps.Keys(w.q.Spenders))),
 	}
 }
 
@@ -195,7 +195,7 @@ func (r *roller) extend(ctx context.Context, name string, u *rollup, first, end 
 		if stopped = r.step(ctx); stopped != nil {
 			return stopped
 		}
-		if _, reverses := invoice.TakenBack(leaf); reverses || r.q.Spenders[leaf.Kind] != nil {
+		if _, reverses := invoice.TakenBack(leaf); reverses || r.q.Spenders[leaf.Kind] != nil || r.draft.ReportsMoneyWithUsage(leaf) {
 			if len(u.Listed) == maxListed {
 				return errFull
 			}

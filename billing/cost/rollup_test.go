@@ -202,7 +202,6 @@ func (h *history) randomQuestion(books []*price.Book) Question {
 		Link: pick(r, nhi.LinkID{}, nhi.LinkID{}, h.below.ID), Agent: pick(r, nhi.ID{}, nhi.ID{}, h.boss.ID),
 		GroupBy: pick(r, nil, []string{"model"}, []string{"model"}, []string{"user", "model"}),
 	}
-	q.AtTimeOfUse = q.From/int64(time.Hour)%2 == 1
 	if to := at(); to > q.From {
 		q.To = to
 	}

@@ -74,6 +74,8 @@ func toStatus(err error) error {
 		return status.Error(codes.FailedPrecondition, defined.Error())
 	case errors.As(err, &scale):
 		return status.Error(codes.FailedPrecondition, scale.Error())
+	case errors.Is(err, errMoved):
+		return status.Error(codes.FailedPrecondition, errMoved.Error())
 	case errors.Is(err, errPrunedPeriod):
 		return status.Error(codes.FailedPrecondition, errPrunedPeriod.Error())
 	case errors.Is(err, ErrNoAccount):
@@ -146,7 +148,7 @@ func (s *service) queryCost(ctx context.Context, req *cretov1.QueryCostRequest, 
 		return nil, err
 	}
 	q.Progress, q.Options, q.GroupBy, q.BookID, q.Currency = progress, s.options, req.GetGroupBy(), req.GetBookId(), req.GetCurrency()
-	q.GroupValues, q.AtTimeOfUse = req.GetGroupValues(), req.GetAtTimeOfUse()
+	q.GroupValues = req.GetGroupValues()
 	q.topAccounts, q.topLinks, q.topGroups = req.TopAccounts, req.TopLinks, req.TopGroups
 	res := &cretov1.QueryCostResponse{}
 	err = s.logs.Snapshot(ctx, tenant, req.GetConsistency(), func(snap *ledger.Snapshot, t ledger.Tenant, info *cretov1.ReadInfo) error {
@@ -162,7 +164,7 @@ func (s *service) queryCost(ctx context.Context, req *cretov1.QueryCostRequest, 
 			return err
 		}
 		a.fill(res)
-		if res.AtTimeOfUse = q.AtTimeOfUse; q.Book != nil {
+		if q.Book != nil {
 			res.BookProblem = bookProblem(v, q, info.GetTimeNs())
 		}
 		return nil
@@ -197,7 +199,7 @@ func (a *Answer) fill(res *cretov1.QueryCostResponse) {
 	res.Amount, res.Exact = a.Amount.String(), a.Whole
 	res.ReversedLater, res.ModelUsage = a.ReversedLater, a.Usage.proto()
 	res.OmittedGroups = a.OmittedGroups
-	res.MovedAccounts, res.Restated = uint32(a.MovedAccounts), a.Restated
+	res.AtTimeOfUse, res.Restated = true, a.Restated
 	if !a.Whole {
 		res.Why = "events of the window have been pruned, and are missing"
 	}

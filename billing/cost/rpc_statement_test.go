@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/creto-systems/creto/billing"
+	"github.com/creto-systems/creto/billing/invoice"
 	"github.com/creto-systems/creto/gateway/calls"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/ledgertest"
@@ -183,7 +184,7 @@ func (f *firm) wantAccounts(q Question, want string) {
 		for _, x := range a.Accounts {
 			got += fmt.Sprintf("%s=%s/%d ", f.name(x.ID[:]), x.Total, x.Usage.Calls)
 		}
-		if got += fmt.Sprintf("moved=%d restated=%t", a.MovedAccounts, a.Restated); got != want {
+		if got += fmt.Sprintf("restated=%t", a.Restated); got != want {
 			f.T.Errorf("got %q, want %q", got, want)
 		}
 	})
@@ -215,9 +216,7 @@ func TestStatementNeverChanges(t *testing.T) {
 	}
 	f.wantStatement(monthOf(time.January), january...)
 	atUse := monthOf(time.January)
-	atUse.AtTimeOfUse = true
-	f.wantAccounts(atUse, "=8.77/4 data=8.37/3 own=8.37/3 eng=0.4/1 own=0.4/1 moved=0 restated=false")
-	f.wantAccounts(monthOf(time.January), "=8.77/4 eng=8.77/4 own=8.77/4 moved=1 restated=false")
+	f.wantAccounts(atUse, "=8.77/4 data=8.37/3 own=8.37/3 eng=0.4/1 own=0.4/1 restated=false")
 
 	f.move(f.eng, f.data)
 	f.relay(kind.CallSettle, settlement(overnight, 1))
@@ -242,21 +241,42 @@ func TestStatementNeverChanges(t *testing.T) {
 		"2026-03-09 eng ada bot main m 0 0 0 0.4 USD adjustment 2026-01-05",
 		"2026-03-09 eng ada bot main m 0 0 0 0.01 USD adjustment 2026-02-01",
 		"2026-03-09 data/eng ada bot main m 0 0 0 1 USD adjustment 2026-02-04")
-	f.wantAccounts(atUse, "=1.54/4 eng=0.8/1 own=0.8/1 data=0.74/3 own=0.74/3 moved=0 restated=true")
+	f.wantAccounts(atUse, "=1.54/4 eng=0.8/1 own=0.8/1 data=0.74/3 own=0.74/3 restated=true")
 }
 
-func TestOnlyMovesThatMatterAreReported(t *testing.T) {
+func TestCostStaysWhereItsAccountWas(t *testing.T) {
 	f := newFirm(t)
 	f.publish("1")
 	f.move(f.own, f.eng) // before any usage
 	f.call(1)
-	f.wantAccounts(Question{}, "=1/1 eng=1/1 own=1/1 moved=0 restated=false")
+	f.wantAccounts(Question{}, "=1/1 eng=1/1 own=1/1 restated=false")
 	f.move(f.own, nhi.ID{})
 	f.move(f.own, f.data)
-	f.wantAccounts(Question{Account: f.own}, "own=1/1 moved=0 restated=false")
-	f.wantAccounts(Question{Account: f.eng}, "moved=1 restated=false")
-	f.wantAccounts(Question{Account: f.eng, Agent: f.ada.ID}, "moved=0 restated=false")
-	f.wantAccounts(Question{Account: f.eng, AtTimeOfUse: true}, "eng=1/1 own=1/1 moved=0 restated=false")
+	f.wantAccounts(Question{Account: f.own}, "own=1/1 restated=false")
+	f.wantAccounts(Question{Account: f.data}, "restated=false")
+	f.wantAccounts(Question{Account: f.eng, Agent: f.ada.ID}, "restated=false")
+	f.wantAccounts(Question{Account: f.eng}, "eng=1/1 own=1/1 restated=false")
+
+	// A proof has the same total, or is refused.
+	prove := func(account nhi.ID) (amount string, err error) {
+		book := f.parse("b", `{"id":"in","meter":"llm_tokens_input","tiers":[{"price":"1"}]}`)
+		f.read(func(s *ledger.Snapshot, tenant ledger.Tenant) {
+			var figure *invoice.Figure
+			if figure, err = Figure(t.Context(), s, tenant, Question{Account: account, Book: book}, "", f.Now); err == nil {
+				amount = figure.Amount
+			}
+		})
+		return amount, err
+	}
+	for account, want := range map[nhi.ID]string{f.eng: "1", f.data: "0"} {
+		if got, err := prove(account); got != want {
+			t.Errorf("proof for %s: got %q and %v, want %s", f.name(account[:]), got, err, want)
+		}
+	}
+	f.call(1)
+	if got, err := prove(f.data); !errors.Is(err, errMoved) {
+		t.Errorf("proof across a move: got %q and %v, want %v", got, err, errMoved)
+	}
 }
 
 func TestStatementBeforeTheFirstBook(t *testing.T) {

@@ -88,6 +88,7 @@ func (w *window) chargesUnder(ctx context.Context, q Question, bookID string, no
 	q.BookID = bookID
 	q.Currency = ""
 	q.noCarry = true
+	q.alone = true
 	q.topAccounts = new(uint32)
 	q.topLinks = new(uint32)
 	if len(q.GroupValues) == 0 {

@@ -107,7 +107,7 @@ func newStatement(ctx context.Context, s *ledger.Snapshot, t ledger.Tenant, q Qu
 	case q.From > now:
 		return nil, &kind.InvalidError{Field: "statement", Reason: "starts in the future"}
 	}
-	q.To, q.GroupBy, q.AtTimeOfUse = min(cmp.Or(q.To, now+1), now+1), []string{kind.DimModel}, true
+	q.To, q.GroupBy = min(cmp.Or(q.To, now+1), now+1), []string{kind.DimModel}
 	r, err := newRevisions(s, t, q)
 	if err != nil {
 		return nil, err
@@ -195,13 +195,17 @@ func (st *statement) add(rows statementRows, w *window, c *invoice.Cost) error {
 	if u.callDay != 0 {
 		k.correction = lateCall
 	}
+	unpriced := c.Charge == "" && !c.Units.IsZero()
+	if unpriced && st.q.Currency == "" && w.isMoney(c.Meter) { // in a currency that no book has
+		k.currency, _ = kind.MoneyCurrency(c.Meter)
+		c.Amount, unpriced = invoice.MoneyAmount(c.Units), false
+	}
 	sums := rows.at(k)
 	if column, ok := tokenColumn(c.Meter); ok {
 		sums.numbers[column] = sums.numbers[column].Add(c.Units)
 	}
-	_, isMoney := kind.MoneyCurrency(c.Meter)
 	sums.numbers[rowAmount] = sums.numbers[rowAmount].Add(c.Amount)
-	if c.Charge == "" && !c.Units.IsZero() && !isMoney {
+	if unpriced {
 		sums.uncharged = sums.uncharged.with(c.Meter)
 	}
 	sums.estimated = sums.estimated || price.IsEstimate(c.Charge) && !c.Units.IsZero()

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/billing/invoice"
-	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter"
 	"github.com/creto-systems/creto/meter/customer"
@@ -16,7 +15,7 @@ import (
 	"github.com/creto-systems/creto/nhi"
 )
 
-// A query by time of use labels each leaf's usage in the draft. The label's first part depends only
+// A query labels each leaf's usage in the draft. The label's first part depends only
 // on earlier leaves, so rollups can store it:
 //
 //	labelStart, account (16 bytes), position.since (8), use.callDay (4), deployment
@@ -85,7 +84,7 @@ func (w *window) accountAt(o invoice.Origin, index uint64) nhi.ID {
 
 // useLabel returns the first part of a leaf's label, or "" if it needs none.
 func (w *window) useLabel(d *invoice.Draft, leaf *verify.Leaf, payload []byte) (string, error) {
-	if !w.q.AtTimeOfUse || !d.Concerns(leaf) {
+	if w.q.unlabeled || !d.Concerns(leaf) {
 		return "", nil
 	}
 	origin, err := invoice.OriginOf(leaf, payload)
@@ -128,7 +127,7 @@ func (w *window) reservation(settled *kind.CallSettleBody) (ns int64, deployment
 
 // dayLabel returns the second part of the label of usage that was recorded at a time.
 func (w *window) dayLabel(ns int64) string {
-	if !w.q.AtTimeOfUse {
+	if w.q.unlabeled {
 		return ""
 	}
 	if w.q.before == 0 {
@@ -139,9 +138,6 @@ func (w *window) dayLabel(ns int64) string {
 
 // takeUse returns where and when a cost arose, and leaves only the question's dimensions in its Group.
 func (w *window) takeUse(c *invoice.Cost) use {
-	if !w.q.AtTimeOfUse {
-		return use{path: w.path(w.account(c.From))}
-	}
 	dims, label, ok := strings.Cut(c.Group, labelStart)
 	if !ok { // a fee, or what a recurring meter carries over, is due at the window's end
 		last := max(w.end, 1) - 1
@@ -157,28 +153,4 @@ func (w *window) takeUse(c *invoice.Cost) use {
 		u.provider = label[28 : len(label)-4]
 	}
 	return u
-}
-
-// movedSinceUse reports whether a cost that counts along a path now, which may be nil, would count
-// along another at the time of use.
-func (w *window) movedSinceUse(c *invoice.Cost, now []nhi.ID) (bool, error) {
-	if selected, _, err := w.counts(c, []nhi.ID{w.q.Account}); selected == nil {
-		return false, err
-	}
-	account := w.account(c.From)
-	for end := w.end; end > w.first; {
-		p := w.positionAt(account, end-1)
-		if then, _, _ := w.counts(c, p.path); !slices.Equal(then, now) {
-			// A few events decide it, unless the leaves do not name the account.
-			page, err := w.snap.List(w.tenant.Slot, ledger.Query{Account: account, FromIndex: max(p.since, w.first), ToIndex: end, Limit: 16})
-			if err != nil {
-				return false, err
-			}
-			if c.From.Account.IsZero() || page.Next != "" || slices.ContainsFunc(page.Events, func(e *ledger.StoredEvent) bool { return len(e.Leaf.Quantities) > 0 }) {
-				return true, nil
-			}
-		}
-		end = p.since
-	}
-	return false, nil
 }

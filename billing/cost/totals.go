@@ -27,7 +27,6 @@ type totals struct {
 
 	calls callCounter
 	usage ModelUsage
-	moved map[nhi.ID]bool
 
 	trees   trees
 	parties map[nhi.LinkID]parties
@@ -42,7 +41,7 @@ func newTotals(q *Question) *totals {
 	return &totals{
 		charges: make(map[[2]string]*Charge), accounts: newTree[nhi.ID](), links: newTree[nhi.LinkID](),
 		dims: len(q.GroupBy), groups: make(map[string]*Group), products: make(map[nhi.LinkID]map[string]price.Decimal),
-		calls: make(callCounter), moved: make(map[nhi.ID]bool), parties: make(map[nhi.LinkID]parties),
+		calls: make(callCounter), parties: make(map[nhi.LinkID]parties),
 		unpriced: make(map[string]meterSet),
 		trees:    trees{q.topAccounts == nil || *q.topAccounts > 0, q.topLinks == nil || *q.topLinks > 0},
 	}
@@ -57,7 +56,6 @@ func (t *totals) adder(w *window) func(invoice.Cost) error {
 		}
 	}
 	group := strings.Join(w.q.GroupValues, invoice.GroupSeparator)
-	checked := make(map[callSource]bool) // for moves
 	return func(c invoice.Cost) error {
 		labeled := c
 		u := w.takeUse(&c)
@@ -72,13 +70,6 @@ func (t *totals) adder(w *window) func(invoice.Cost) error {
 		}
 		if !isSelected {
 			return err
-		}
-		if source := (callSource{from: c.From, agent: c.Agent, link: c.Link}); err == nil && !w.q.AtTimeOfUse && !checked[source] {
-			var moved bool
-			if moved, err = w.movedSinceUse(&c, path); moved {
-				t.moved[w.account(c.From)] = true
-			}
-			checked[source] = true
 		}
 		if err != nil || path == nil {
 			return err
@@ -147,7 +138,7 @@ func (t *totals) addGroup(c *invoice.Cost, usage ModelUsage) {
 
 // fill writes the breakdowns into an answer.
 func (t *totals) fill(a *Answer, w *window) error {
-	a.Amount, a.LinkProducts, a.MovedAccounts = t.amount, make(map[nhi.LinkID]map[string]price.Decimal), len(t.moved)
+	a.Amount, a.LinkProducts = t.amount, make(map[nhi.LinkID]map[string]price.Decimal)
 	a.Undeclared = t.undeclared
 	a.Usage, a.AccountUsage, a.LinkUsage = t.usage, make(map[nhi.ID]ModelUsage), make(map[nhi.LinkID]ModelUsage)
 	for _, x := range t.charges {

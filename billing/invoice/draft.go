@@ -73,6 +73,9 @@ type Draft struct {
 	groupBy []string   // see GroupBy
 	label   string     // see Label
 
+	reported string                               // the money meter that counts as a cost; see CountReported
+	inForce  func(ns int64) ([]*Estimator, error) // likewise
+
 	before *Draft // nil, or the part of the month that is billed already: of the leaves before until
 	until  int64
 }
@@ -215,6 +218,11 @@ func (d *Draft) countUses(leaf *verify.Leaf, from Origin, e said, wanted func(us
 	for _, u := range uses {
 		if !wanted(u) || u.of == nil && d.costs == nil && settlesBudget(leaf, u.meter) {
 			continue
+		}
+		if u.meter == d.reported && d.ReportsMoneyWithUsage(leaf) {
+			if u.N, err = d.beyondPrice(leaf, e.dims, u.N); err != nil {
+				return err
+			}
 		}
 		if err := d.count(leaf, from, e.dims, u); err != nil {
 			return err
@@ -417,6 +425,11 @@ func (d *Draft) Finish(p Period, taxes []price.Tax) (*Invoice, error) {
 			return nil, err
 		}
 	}
+	if d.terms != nil {
+		if err := inv.OmitCosts(d.terms.SellerCosts); err != nil {
+			return nil, err
+		}
+	}
 	for i := range b.Charges {
 		c, was := due[&b.Charges[i]], billed[&b.Charges[i]]
 		if c == nil && was == nil {
@@ -515,7 +528,7 @@ func (d *Draft) sort(inv *Invoice, p Period) (map[*price.Charge]*charged, error)
 			u := &inv.Unpriced[i]
 			u.Units, u.Events = price.MustParse(u.Units).Add(units).String(), u.Events+g.events
 			if d.costs != nil {
-				d.costs(Cost{Meter: k.meter, From: k.from, Agent: k.agent, Link: k.link, Units: units, Events: g.events, Group: k.by})
+				d.costs(d.unpricedCost(k, g, units))
 			}
 			continue
 		}

@@ -48,6 +48,16 @@ func NewEstimator(b *price.Book, meters []aggregate.Meter) (*Estimator, error) {
 	return e, nil
 }
 
+// Names returns the book's meters, and the quantities that they read.
+func (e *Estimator) Names() (names []string) {
+	for name, m := range e.draft.meters {
+		if names = append(names, name); m.rule != nil && m.rule.Quantity != "" {
+			names = append(names, m.rule.Quantity)
+		}
+	}
+	return names
+}
+
 // pricedUnits converts what one event adds to the meter into the unit of its prices.
 func (m *meterOf) pricedUnits(n uint64) price.Decimal {
 	return m.priced(price.BigInt(new(big.Int).SetUint64(n)))

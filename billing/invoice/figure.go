@@ -41,6 +41,8 @@ type Figure struct {
 	ByChain bool `json:"by_chain,omitempty"`
 	// EarlierSandboxes started before the period, so its log cannot prove their owners.
 	EarlierSandboxes []SandboxOwner `json:"earlier_sandboxes,omitempty"`
+	// Reported says that the amount includes money that events reported. See Draft.CountReported.
+	Reported bool `json:"reported,omitempty"`
 
 	Book     BookRef `json:"book"`
 	Currency string  `json:"currency"`
@@ -53,6 +55,7 @@ type Figure struct {
 type Sum struct {
 	units, amount price.Decimal
 	events        uint64
+	reported      bool
 	meter         string
 	from          map[Origin]bool // nil: not an account's
 	link          nhi.LinkID
@@ -115,6 +118,7 @@ func (s *Sum) Add(c Cost) {
 		return
 	}
 	s.units, s.amount, s.events = s.units.Add(c.Units), s.amount.Add(c.Amount), s.events+c.Events
+	s.reported = s.reported || c.Charge == ReportedCharge
 	if s.breakdown != nil {
 		s.breakdown.Add(c)
 	}
@@ -135,7 +139,7 @@ func (s *Sum) under(l nhi.LinkID) bool {
 
 // Write states the sum in a figure.
 func (s *Sum) Write(f *Figure) {
-	f.Amount, f.Events = s.amount.String(), s.events
+	f.Amount, f.Events, f.Reported = s.amount.String(), s.events, s.reported
 	if s.meter != "" {
 		f.Units = s.units.String()
 	}

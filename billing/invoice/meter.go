@@ -185,7 +185,7 @@ func (d *Draft) concerns(leaf *verify.Leaf) (usage, reads bool) {
 	if leaf.Kind == kind.ImportUsage {
 		return len(d.recurring) > 0, len(d.recurring) > 0
 	}
-	reads = len(d.groupBy) > 0
+	reads = len(d.groupBy) > 0 || d.ReportsMoneyWithUsage(leaf)
 	for _, q := range leaf.Quantities {
 		usage, reads = true, reads || d.meters[q.Meter].reads()
 	}

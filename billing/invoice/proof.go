@@ -164,6 +164,11 @@ func (p *Proof) Verify(r io.Reader, trust *verify.Trust, o verify.Options) (*ver
 		if err == nil {
 			err = p.draft.Open(f.Opening)
 		}
+		if err == nil && f.Reported {
+			var e *Estimator
+			e, err = NewEstimator(book, f.Meters)
+			p.draft.CountReported(func(int64) ([]*Estimator, error) { return []*Estimator{e}, nil })
+		}
 		if err == nil && f.ByChain {
 			err = p.beginBreakdown(f)
 		}

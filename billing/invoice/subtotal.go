@@ -48,7 +48,7 @@ func (d *Draft) Shape() (nhi.Digest, bool) {
 		return nhi.Digest{}, false
 	}
 	h := sha256.New()
-	fmt.Fprintf(h, "%d %q", subtotalVersion, d.groupBy)
+	fmt.Fprintf(h, "%d %q %q", subtotalVersion, d.groupBy, d.reported)
 	for _, name := range slices.Sorted(maps.Keys(d.meters)) {
 		m := d.meters[name]
 		fmt.Fprintf(h, "%q %q %t %q %d %t %#v", name, m.dims, m.single, m.unit, m.scale, m.rule != nil, m.def)
@@ -60,7 +60,7 @@ func (d *Draft) Shape() (nhi.Digest, bool) {
 func (d *Draft) Begin(first uint64) { d.begun, d.first = true, first }
 
 // Part returns an empty draft with the same shape and omitted leaves, for computing subtotals.
-// Leaves for which TakenBack is true must be added to d instead.
+// Leaves for which TakenBack or ReportsMoneyWithUsage is true must be added to d instead.
 func (d *Draft) Part() *Draft {
 	return &Draft{meters: d.meters, ruled: d.ruled, void: d.void, costs: d.costs, groupBy: d.groupBy, groups: make(map[groupKey]*group)}
 }

@@ -34,6 +34,8 @@ type Terms struct {
 	Funds     []Fund     `json:"funds,omitempty"`
 	// Opening is set if the book prices a recurring meter. See Carry.
 	Opening *Opening `json:"opening,omitempty"`
+	// SellerCosts are the money meters that the usage reports and the book does not price. They are not sold.
+	SellerCosts []string `json:"seller_costs,omitempty"`
 	// Without are leaves that Adjust leaves out. No invoice has any.
 	Without []uint64 `json:"-"`
 }

@@ -1,8 +1,8 @@
 package invoicing
 
 import (
-	"cmp"
 	"context"
+	"fmt"
 	"slices"
 
 	"google.golang.org/grpc"
@@ -10,6 +10,8 @@ import (
 	"github.com/creto-systems/creto/internal/paging"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/meter/limits"
+	"github.com/creto-systems/creto/meter/price"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
@@ -31,38 +33,137 @@ func listBooks(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID
 	return paging.All(ctx, cretov1.NewBillingServiceClient(conn).ListBooks, req, (*cretov1.ListBooksResponse).GetBooks)
 }
 
-// MarkBook proposes or confirms a mark. It returns the book's newest version as it is afterward.
-func MarkBook(ctx context.Context, conn grpc.ClientConnInterface, signer Submitter, m Mark) (*cretov1.PriceBook, error) {
-	tenant := signer.Tenant()
+// BookKind is what the ledger knows of the kind of a price book. It records the kind as a mark, which
+// two people send: one with the proposal, and one with the approval.
+type BookKind struct {
+	Sales    bool // in force
+	Proposed bool // the opposite waits for a second person
+
+	versions []*cretov1.PriceBook
+	other    string // the ID of another book, if the tenant has one
+}
+
+// Name returns the kind that the book has once all proposals are approved.
+func (k *BookKind) Name() string {
+	if k.Sales != k.Proposed {
+		return price.Sales
+	}
+	return price.Costs
+}
+
+// ReadBookKind returns the kind of the book with an ID. A book that does not exist has costs.
+func ReadBookKind(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID, id string) (*BookKind, error) {
 	books, err := listBooks(ctx, conn, tenant)
 	if err != nil {
 		return nil, err
 	}
-	if books = slices.DeleteFunc(books, func(b *cretov1.PriceBook) bool { return b.GetId() != m.ID }); len(books) == 0 {
-		return nil, newError(UnknownName, "no price book has the ID %q", m.ID)
-	}
-	if m.Sales {
-		if err := checkNotForCalls(ctx, conn, tenant, m, books); err != nil {
-			return nil, err
+	k := new(BookKind)
+	for _, b := range books {
+		if b.GetId() == id {
+			k.versions, k.Sales = append(k.versions, b), b.GetSales()
+		} else {
+			k.other = b.GetId()
 		}
 	}
-	newest := slices.MaxFunc(books, func(a, b *cretov1.PriceBook) int { return cmp.Compare(a.GetProposedIndex(), b.GetProposedIndex()) })
-	body := kind.MarkBody{ID: m.ID, Sales: m.Sales}
-	copy(body.SHA256[:], newest.GetSha256())
-	raw, err := body.Encode()
-	if err != nil {
-		return nil, err
+	if len(k.versions) == 0 {
+		return k, nil
 	}
-	_, err = signer.Do(ctx, kind.BookMark, raw, creto.WithLink(nhi.LinkID{}), creto.WithAccount(tenant))
-	if outcome, _ := creto.Outcome(err); err != nil && outcome != verify.OutcomeExists {
-		return nil, err
+	req := &cretov1.ListEventsRequest{
+		Tenant: tenant[:], Filter: &cretov1.EventFilter{Kind: kind.BookMark, Outcome: verify.OutcomeAccepted.String()},
+		NewestFirst: true, WithPayload: true, WithoutSignatures: true,
 	}
-	r, err := cretov1.NewBillingServiceClient(conn).GetBook(ctx, &cretov1.GetBookRequest{Tenant: tenant[:], Sha256: newest.GetSha256()})
-	return r.GetBook(), err
+	for e, err := range paging.Items(ctx, cretov1.NewEventServiceClient(conn).ListEvents, req, (*cretov1.ListEventsResponse).GetEvents) {
+		if err != nil {
+			return nil, fmt.Errorf("read the kind of price book %q: %w", id, err)
+		}
+		ev, err := nhi.DecodeEvent(e.GetPayload())
+		if err != nil {
+			return nil, err
+		}
+		mark, err := kind.DecodeMarkBody(ev.Body)
+		if err != nil {
+			return nil, err
+		}
+		if mark.ID == id {
+			k.Proposed = mark.Sales != k.Sales
+			break
+		}
+	}
+	return k, nil
 }
 
-// checkNotForCalls refuses a book of the latest model calls. The ledger would refuse all later calls.
-func checkNotForCalls(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID, m Mark, versions []*cretov1.PriceBook) error {
+// PlanMark returns the mark to send with the proposal of a book, or nil if it needs none. It refuses a
+// tenant's second book if that does not state its kind. A later version keeps the kind unless it states one.
+func PlanMark(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID, book *price.Book, gatewayBook string) (*Mark, error) {
+	mark := &Mark{ID: book.ID, Sales: book.Kind == price.Sales, GatewayBook: gatewayBook}
+	k, err := ReadBookKind(ctx, conn, tenant, book.ID)
+	switch {
+	case limits.Denied(err) && book.Kind == price.Costs: // a key without a read token can publish
+		return nil, nil
+	case limits.Denied(err) && book.Kind == "":
+		return nil, NoKind(book.ID, "your credentials cannot read the tenant's other books")
+	case limits.Denied(err):
+		return mark, nil
+	case err != nil:
+		return nil, err
+	}
+	inUse := slices.ContainsFunc(k.versions, func(b *cretov1.PriceBook) bool { return b.ActivatedIndex != nil })
+	switch {
+	case book.Kind == "" && !inUse && k.other != "":
+		return nil, NoKind(book.ID, fmt.Sprintf("the tenant also has the book %q", k.other))
+	case book.Kind == "" || book.Kind == k.Name():
+		return nil, nil
+	}
+	return mark, mark.check(ctx, conn, tenant, k.versions)
+}
+
+// NoKind reports that a price book must state its kind, and why.
+func NoKind(id, why string) error {
+	return newError(Invalid, "price book %q has no kind, and %s; add `kind: costs` if budgets and cost reports must count it, or `kind: sales` for selling prices", id, why)
+}
+
+// ProposedMark returns the mark that approves the proposed kind of a book, or nil if none is proposed.
+func (k *BookKind) ProposedMark(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID, gatewayBook string) (*Mark, error) {
+	if !k.Proposed {
+		return nil, nil
+	}
+	mark := &Mark{ID: k.versions[0].GetId(), Sales: !k.Sales, GatewayBook: gatewayBook}
+	return mark, mark.check(ctx, conn, tenant, k.versions)
+}
+
+// Send proposes or confirms the mark. version is the hash of any proposed version of the book.
+func (m *Mark) Send(ctx context.Context, signer Submitter, version nhi.Digest) error {
+	raw, err := kind.MarkBody{SHA256: version, ID: m.ID, Sales: m.Sales}.Encode()
+	if err != nil {
+		return err
+	}
+	_, err = signer.Do(ctx, kind.BookMark, raw, creto.WithLink(nhi.LinkID{}), creto.WithAccount(signer.Tenant()))
+	if outcome, _ := creto.Outcome(err); err != nil && outcome == verify.OutcomeExists {
+		return nil
+	}
+	return err
+}
+
+// MarkBook proposes or confirms a mark of a book that the ledger has.
+func MarkBook(ctx context.Context, conn grpc.ClientConnInterface, signer Submitter, m Mark) error {
+	k, err := ReadBookKind(ctx, conn, signer.Tenant(), m.ID)
+	if err != nil {
+		return err
+	}
+	if len(k.versions) == 0 {
+		return newError(UnknownName, "no price book has the ID %q", m.ID)
+	}
+	if err := m.check(ctx, conn, signer.Tenant(), k.versions); err != nil {
+		return err
+	}
+	return m.Send(ctx, signer, nhi.Digest(k.versions[0].GetSha256()))
+}
+
+// check refuses to sell by a book of the latest model calls. The ledger would refuse all later calls.
+func (m *Mark) check(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID, versions []*cretov1.PriceBook) error {
+	if !m.Sales {
+		return nil
+	}
 	used := m.ID == m.GatewayBook
 	page, err := cretov1.NewEventServiceClient(conn).ListEvents(ctx, &cretov1.ListEventsRequest{
 		Tenant: tenant[:], Filter: &cretov1.EventFilter{Kind: kind.CallReserve}, NewestFirst: true, WithPayload: true, WithoutSignatures: true, PageSize: recentCalls,
@@ -88,19 +189,4 @@ func checkNotForCalls(ctx context.Context, conn grpc.ClientConnInterface, tenant
 		return newError(Invalid, "price book %q prices model calls, which must draw on budgets; publish selling prices under another ID", m.ID)
 	}
 	return nil
-}
-
-// OtherCostBook returns the ID of another approved book that draws on budgets in a currency. It
-// returns "" if there is none, or if the book with the given ID is marked as selling prices.
-func OtherCostBook(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID, id, currency string) (other string, err error) {
-	books, err := listBooks(ctx, conn, tenant)
-	for _, b := range books {
-		switch {
-		case b.GetId() == id && b.GetSales():
-			return "", nil
-		case b.GetId() != id && !b.GetSales() && b.ActivatedIndex != nil && b.UntilNs == nil && b.GetCurrency() == currency:
-			other = b.GetId()
-		}
-	}
-	return other, err
 }

@@ -18,6 +18,7 @@ import (
 
 	"github.com/creto-systems/creto/access/names"
 	"github.com/creto-systems/creto/internal/table"
+	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
@@ -35,10 +36,15 @@ type File struct {
 	CSV        []byte
 	Open       bool     // the period has not ended, so its rows can change
 	Unpriced   bool     // some row excludes usage without a price
+	Partial    bool     // that usage needs a price
 	Estimated  bool     // some row has a fallback price
 	Incomplete string   // why rows may be missing
 	SalesOnly  []string // meters whose usage no row has, because only selling prices cover it
 }
+
+// NeedsPrice reports whether a total is incomplete without a price for a product's usage. The cluster
+// counts its own tool calls, sandboxes, messages and approvals unasked, and nobody sends a bill for them.
+func NeedsPrice(product string) bool { return product == kind.Inference || product == kind.Metering }
 
 // Fetch returns the statement of a period. The request has the tenant, and can have filters and a
 // book's ID. mark adds the column estimated_price. progress may be nil.
@@ -72,7 +78,7 @@ func Fetch(ctx context.Context, conn grpc.ClientConnInterface, req *cretov1.Quer
 		if read := res.GetRead(); read != nil {
 			open := read.GetTimeNs() < req.GetToTimeNs()
 			return &File{
-				CSV: w.csv.Bytes(), Open: open, Unpriced: w.unpriced, Estimated: w.estimated, Incomplete: res.GetWhy(),
+				CSV: w.csv.Bytes(), Open: open, Unpriced: w.unpriced, Partial: w.partial, Estimated: w.estimated, Incomplete: res.GetWhy(),
 				SalesOnly: res.GetStatement().GetSalesOnlyMeters(),
 			}, nil
 		}
@@ -90,6 +96,7 @@ type writer struct {
 	names     map[object]string
 	csv       bytes.Buffer
 	unpriced  bool
+	partial   bool
 	estimated bool
 
 	// mark adds a last column. It is optional, so that a statement equals its saved copies.
@@ -128,6 +135,7 @@ func (w *writer) write(ctx context.Context, rows []*cretov1.StatementRow) error 
 			records[i] = append(records[i], strconv.FormatBool(r.GetEstimatedPrice()))
 		}
 		w.unpriced = w.unpriced || r.GetUnpriced()
+		w.partial = w.partial || r.GetUnpriced() && NeedsPrice(r.GetProduct())
 		w.estimated = w.estimated || r.GetEstimatedPrice()
 	}
 	return table.WriteCSV(&w.csv, records[0], records[1:])

@@ -11,9 +11,12 @@ import (
 	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/cli/signing"
 	"github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/meter/limits"
 	"github.com/creto-systems/creto/meter/price"
+	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
+	"github.com/creto-systems/creto/setup/spec"
 )
 
 // bookRow is what the ledger knows of a price book. JSON names are a contract.
@@ -63,6 +66,10 @@ until a later book with the same ID replaces it. The cluster stores the book, an
 read it with "creto price show". Publishing an active book again stores its prices if the cluster
 has only its hash.
 
+A tenant's second book must state its kind: "kind: costs" draws on budgets and counts in cost reports,
+and "kind: sales" does neither. To change the kind of all versions, publish and approve any of them
+with the other one.
+
 Signed by a human with the billing role or by the tenant's authority (--as).`,
 		Example: "  creto price publish prices.yaml --as ada", Args: cmdenv.ExactArgs("FILE"),
 		RunE: func(c *cobra.Command, args []string) error {
@@ -80,19 +87,21 @@ Signed by a human with the billing role or by the tenant's authority (--as).`,
 				if err := file.CheckIn(ctx, w.Client, tenant); err != nil {
 					return err
 				}
-				known, err := cretov1.NewBillingServiceClient(w.Client).GetBook(ctx, &cretov1.GetBookRequest{Tenant: tenant[:], Sha256: body.SHA256[:]})
-				if b := known.GetBook(); err == nil && b.ActivatedIndex != nil && !b.GetStored() {
-					err := w.Together(func() error { return invoicing.StoreBook(ctx, w, book) })
-					if b.Stored = err == nil; b.Stored {
-						return env.PrintObject(bookRowOf(b))
-					} else if signing.SendsRequests(&env.Settings, signing.ByActor) {
-						return err
-					}
+				mark, err := invoicing.PlanMark(ctx, w.Client, tenant, book, spec.PriceBookID)
+				if err != nil {
+					return invoiceError(err)
+				}
+				known, _ := cretov1.NewBillingServiceClient(w.Client).GetBook(ctx, &cretov1.GetBookRequest{Tenant: tenant[:], Sha256: body.SHA256[:]})
+				if b := known.GetBook(); b.GetActivatedIndex() != 0 && (mark != nil || !b.GetStored()) {
+					return republish(ctx, env, w, book, b, mark)
 				}
 				var r *creto.Result
 				stored := known.GetBook().GetStored()
 				err = w.Together(func() (err error) {
-					if r, err = invoicing.SignBook(ctx, w, kind.BookPropose, body); err == nil && !stored {
+					if r, err = invoicing.SignBook(ctx, w, kind.BookPropose, body); err == nil && mark != nil {
+						err = mark.Send(ctx, w, body.SHA256)
+					}
+					if err == nil && !stored {
 						stored = cmdenv.StoreBook(ctx, env, w, book)
 					}
 					return err
@@ -100,12 +109,57 @@ Signed by a human with the billing role or by the tenant's authority (--as).`,
 				if err != nil {
 					return err
 				}
-				warnSecondBook(ctx, env, w, body)
-				env.Infof("proposed but not in force yet; a second person with the billing role must review the file and run `creto price approve FILE`")
+				env.Infof(awaitsApproval)
 				return env.PrintObject(proposedRow(book, w, r, stored))
 			})
 		},
 	}
+}
+
+const awaitsApproval = "proposed but not in force yet; a second person with the billing role must review the file and run `creto price approve FILE`"
+
+// republish sends what the ledger lacks of an approved version: a new kind, or its prices.
+func republish(ctx context.Context, env *cmdenv.Env, w *signing.Actor, book *price.Book, version *cretov1.PriceBook, mark *invoicing.Mark) error {
+	err := w.Together(func() (err error) {
+		if mark != nil {
+			err = mark.Send(ctx, w, book.Hash())
+		}
+		if err == nil && !version.GetStored() {
+			err = invoicing.StoreBook(ctx, w, book)
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	k, err := invoicing.ReadBookKind(ctx, w.Client, w.Tenant(), book.ID)
+	if err != nil {
+		return err
+	}
+	if k.Proposed {
+		env.Infof("the kind %q is %s", k.Name(), awaitsApproval)
+	}
+	version.Stored, version.Sales = true, k.Sales
+	return env.PrintObject(bookRowOf(version))
+}
+
+// showKind gives a stored book the kind that it has once approved, unless that goes without saying.
+func showKind(ctx context.Context, env *cmdenv.Env, book *price.Book) error {
+	return env.TenantCall(ctx, func(ctx context.Context, cl *creto.Client, tenant []byte) error {
+		k, err := invoicing.ReadBookKind(ctx, cl, nhi.ID(tenant), book.ID)
+		if limits.Denied(err) { // whoever may approve a book can read its kind
+			return nil
+		} else if err != nil {
+			return err
+		}
+		if k.Sales || k.Proposed {
+			book.Kind = k.Name()
+		}
+		if k.Proposed {
+			env.Infof("the kind %q is proposed, and approving any version approves it", k.Name())
+		}
+		return nil
+	})
 }
 
 func newPriceBooksCmd(env *cmdenv.Env) *cobra.Command {
@@ -146,6 +200,11 @@ each one's effective time to its rows.`,
 			books := make([]*price.Book, len(args))
 			for i, arg := range args {
 				if books[i], err = env.LoadBook(c.Context(), arg); err != nil {
+					return err
+				}
+			}
+			if !cmdenv.IsBookFile(args[0]) && len(env.Settings.Addrs) > 0 {
+				if err := showKind(c.Context(), env, books[0]); err != nil {
 					return err
 				}
 			}

@@ -88,13 +88,14 @@ func NewPriceCmd(env *cmdenv.Env) *cobra.Command {
 			return env.PrintObject(bookView{b.ID, b.Currency, cmdenv.Instant(b.Effective), len(b.Charges), cmdenv.HexOf(sum[:])})
 		},
 	}
-	return cmdenv.Group("price", "Manage price books", priceHelp, cmdenv.NoDiscovery(check), newPriceSimulateCmd(env), newPriceImportCmd(env), newPriceAddModelCmd(env), newPricePublishCmd(env), newPriceApproveCmd(env), newPriceMarkCmd(env), newPriceBooksCmd(env), newPriceShowCmd(env))
+	return cmdenv.Group("price", "Manage price books", priceHelp, cmdenv.NoDiscovery(check), newPriceSimulateCmd(env), newPriceImportCmd(env), newPriceAddModelCmd(env), newPricePublishCmd(env), newPriceApproveCmd(env), newPriceBooksCmd(env), newPriceShowCmd(env))
 }
 
 const priceHelp = `A price book takes effect after one person publishes it and another approves it. The check, import
 and simulate commands work offline. A price book is a YAML or JSON file:
 
   id: models-2026
+  kind: costs                        # or sales; a tenant's second book needs it
   currency: USD
   effective: 2026-01-01T00:00:00Z
   charges:

@@ -21,6 +21,7 @@ import (
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
+	"github.com/creto-systems/creto/setup/spec"
 )
 
 // A proposal is a version to approve.
@@ -35,7 +36,7 @@ func newPriceApproveCmd(env *cmdenv.Env) *cobra.Command {
 	c := &cobra.Command{
 		Use: "approve HASH|FILE...", Short: "Approve a proposed price book",
 		Long: `Approve a price book that someone else proposed. Prefer the file to the hash: the command then
-checks that the prices you reviewed are the ones that were proposed.
+checks that the prices and the kind you reviewed are the ones that were proposed.
 
 The command lists the models that the version adds, changes and removes; "creto price show --diff"
 shows their prices beforehand. Without --allow-removal, it refuses to remove models from a version
@@ -127,10 +128,20 @@ func approveVersions(ctx context.Context, env *cmdenv.Env, w *signing.Actor, pro
 			return nil, err
 		}
 	}
+	marks, err := reviewKinds(ctx, env, w, proposals)
+	if err != nil {
+		return nil, err
+	}
 	results := make([]*creto.Result, len(proposals))
-	err := w.Together(func() (err error) {
+	err = w.Together(func() (err error) {
 		for i, p := range proposals {
-			if p.version.ActivatedIndex != nil && len(proposals) > 1 { // so that an interrupted command can be repeated
+			// The mark comes first, so that selling prices never draw on a budget.
+			if mark := marks[p.body.ID]; mark != nil && i == slices.IndexFunc(proposals, p.isOfSameBook) {
+				if err := mark.Send(ctx, w, p.body.SHA256); err != nil {
+					return err
+				}
+			}
+			if p.version.ActivatedIndex != nil && (len(proposals) > 1 || marks[p.body.ID] != nil) { // so that an interrupted command can be repeated
 				continue
 			}
 			if results[i], err = invoicing.SignBook(ctx, w, kind.BookActivate, p.body); err != nil {
@@ -142,14 +153,41 @@ func approveVersions(ctx context.Context, env *cmdenv.Env, w *signing.Actor, pro
 	if err != nil {
 		return nil, err
 	}
-	warnSecondBook(ctx, env, w, proposals[0].body)
 	rows := make([]bookRow, len(proposals))
 	for i, p := range proposals {
+		if mark := marks[p.body.ID]; mark != nil {
+			p.version.Sales = mark.Sales
+		}
 		if rows[i] = bookRowOf(p.version); results[i] != nil {
 			rows[i].Standing, rows[i].Activated, rows[i].Since = "active", w.Key.ID.String(), cmdenv.Count(results[i].Index)
 		}
 	}
 	return rows, nil
+}
+
+func (p *proposal) isOfSameBook(o *proposal) bool { return o.body.ID == p.body.ID }
+
+// reviewKinds returns the proposed marks by the book's ID. It refuses a file that has another kind.
+func reviewKinds(ctx context.Context, env *cmdenv.Env, w *signing.Actor, proposals []*proposal) (map[string]*invoicing.Mark, error) {
+	marks := make(map[string]*invoicing.Mark)
+	for _, p := range proposals {
+		k, err := invoicing.ReadBookKind(ctx, w.Client, w.Tenant(), p.body.ID)
+		if err != nil {
+			return nil, err
+		}
+		if p.book != nil && p.book.Kind != k.Name() && (p.book.Kind != "" || k.Proposed) {
+			return nil, exit.LocalError(fmt.Errorf("price book %q is proposed with `kind: %s`, but the file does not say so", p.body.ID, k.Name()),
+				"correct the file, or have the proposer publish it")
+		}
+		if !k.Proposed || marks[p.body.ID] != nil {
+			continue
+		}
+		env.Infof("price book %q gets the kind %q", p.body.ID, k.Name())
+		if marks[p.body.ID], err = k.ProposedMark(ctx, w.Client, w.Tenant(), spec.PriceBookID); err != nil {
+			return nil, invoiceError(err)
+		}
+	}
+	return marks, nil
 }
 
 // warnOfPartialCorrection names the versions that were proposed with an approved one, and still wait.

@@ -17,8 +17,10 @@ import (
 
 	"github.com/creto-systems/creto/access/names"
 	"github.com/creto-systems/creto/billing/chaincost"
+	"github.com/creto-systems/creto/billing/invoice"
 	"github.com/creto-systems/creto/billing/invoicing"
 	"github.com/creto-systems/creto/billing/pricebook"
+	"github.com/creto-systems/creto/billing/statement"
 	"github.com/creto-systems/creto/billing/unresolved"
 	"github.com/creto-systems/creto/cli/cmdenv"
 	"github.com/creto-systems/creto/cli/exit"
@@ -89,7 +91,7 @@ func (r chargeCost) QuietID() string { return r.Charge }
 func (r chargeCost) reported() (amount string, ok bool) {
 	currency, isMoney := money.Currency(r.Meter)
 	units, err := strconv.ParseUint(r.Units, 10, 64)
-	if r.Charge != "" || !isMoney || err != nil {
+	if r.Charge != "" && r.Charge != invoice.ReportedCharge || !isMoney || err != nil {
 		return "", false
 	}
 	return money.Format(units, currency), true
@@ -133,7 +135,7 @@ type costOptions struct{ book, from, to string }
 
 func (o *costOptions) flags(c *cobra.Command) {
 	f := c.Flags()
-	f.StringVar(&o.book, "book", "", "price book file, or the ID or hash of a stored book (default: the only active one)")
+	f.StringVar(&o.book, "book", "", "price book file, or the ID or hash of a stored book (default: the active costs)")
 	f.StringVar(&o.from, "from", "", "start of the range, by commit time: RFC 3339, a date, a month, or a duration ago such as 24h")
 	f.StringVar(&o.to, "to", "", "end of the range (exclusive), in the same formats as --from")
 }
@@ -155,23 +157,24 @@ func newUsageCostCmd(env *cmdenv.Env) *cobra.Command {
 	var o costOptions
 	var agent string
 	var groupBy []string
-	var stale, byChain, atTimeOfUse bool
+	var stale, byChain bool
 	c := &cobra.Command{
 		Use: "cost", Short: "Show costs by product, account and delegation",
 		Long: `Price usage with the same arithmetic as invoices. The total is broken down three ways: by
-product, by the current account tree and by delegation chain. DIRECT is the cost of an account
+product, by account and by delegation chain. DIRECT is the cost of an account
 or agent itself; TOTAL includes its descendants. --group-by shows the total by dimension instead.
 
-An account that has moved takes its past costs along, and the command warns about that. With
---at-time-of-use they stay where the account was, as in "creto usage statement".
+The total includes money that programs reported or settled. A cost stays where its account was at
+the time of use. The exit code is 9 if usage of models or of your own meters has no price.
 
 --by-chain shows one row per delegation chain, with the cost of inference, sandboxes, messages and
 other usage. A row excludes the agent's sub-agents, so the rows add up to the total.
 
 --agent, --account and --link restrict the result to their share of the tenant's total.
 
-Without --book, or with a book's ID, each version of the stored book prices the time in which it
-was in force. A file or a hash prices the whole range.
+Without --book, all stored books with costs apply, and each version prices the time in which it was
+in force. A book's ID leaves out the meters that only other books price. A file or a hash prices the
+whole range.
 
 -o csv prints one table with exact amounts: a row for each delegation chain, or for each group of
 --group-by. The rows add up to the total.
@@ -185,7 +188,7 @@ was in force. A file or a hash prices the whole range.
 			if byChain && len(groupBy) > 0 {
 				return exit.UsageError(errors.New("--by-chain cannot be combined with --group-by"))
 			}
-			req := &cretov1.QueryCostRequest{Consistency: cmdenv.Consistency(stale), GroupBy: groupBy, AtTimeOfUse: atTimeOfUse}
+			req := &cretov1.QueryCostRequest{Consistency: cmdenv.Consistency(stale), GroupBy: groupBy}
 			if req.FromTimeNs, req.ToTimeNs, err = cmdenv.TimeRange(o.from, o.to); err != nil {
 				return err
 			}
@@ -196,7 +199,7 @@ was in force. A file or a hash prices the whole range.
 				if book, err = env.LoadBookToPrice(c.Context(), o.book); err != nil {
 					return err
 				}
-				req.Book = string(book.Canonical())
+				req.Book = bookText(book)
 			}
 			if agent != "" {
 				id, err := env.ResolveIdentity(c.Context(), agent)
@@ -223,11 +226,6 @@ was in force. A file or a hash prices the whole range.
 				return explainCostError(err, req)
 			}
 			env.SayRead(r.GetRead())
-			// Groups, chains and the total depend on the account tree only through --account.
-			showsAccounts := !env.Settings.Quiet && env.Settings.Output != cmdenv.CSV && (env.Settings.Output != "table" || !byChain && len(groupBy) == 0)
-			if n := r.GetMovedAccounts(); n > 0 && (showsAccounts || len(req.Account) > 0) {
-				env.Infof("warning: costs count where their accounts are now, but some moved after their usage (accounts: %d); pass --at-time-of-use to keep costs with the team of that time", n)
-			}
 			if !r.GetExact() {
 				env.Incomplete("%s", r.GetWhy())
 			}
@@ -251,13 +249,18 @@ was in force. A file or a hash prices the whole range.
 			unpriced := false
 			var sold []string
 			for _, p := range v.Products {
-				if amount, ok := p.reported(); ok {
-					env.Infof("the total excludes %s that was reported directly as a cost; budgets count it", amount)
-				} else if p.SalesOnly {
+				switch amount, isMoney := p.reported(); {
+				case p.Charge != "" || p.Units == "0":
+				case isMoney:
+					env.Incomplete("the total excludes %s that was reported in another currency; `creto usage statement` has it", amount)
+				case p.SalesOnly:
 					sold = append(sold, p.Meter)
-				} else if p.Charge == "" {
+				case !statement.NeedsPrice(p.Product):
 					unpriced = true
 					env.Infof("warning: the total excludes usage of %s without a price; if it has a cost, add a charge for it to the book", p.Meter)
+				default:
+					unpriced = true
+					env.Incomplete("the total excludes usage of %s without a price; add a charge for it to the book, with the price 0 if it is free", p.Meter)
 				}
 			}
 			saySalesOnly(env, sold)
@@ -279,9 +282,17 @@ was in force. A file or a hash prices the whole range.
 	c.Flags().StringVar(&agent, "agent", "", "include only the costs of this agent")
 	c.Flags().StringSliceVar(&groupBy, "group-by", nil, "break the total down by this dimension, such as model, repository or session (repeatable)")
 	c.Flags().BoolVar(&byChain, "by-chain", false, "show the cost of each delegation chain by product")
-	c.Flags().BoolVar(&atTimeOfUse, "at-time-of-use", false, "use the account tree as it was at the time of each use")
 	cmdenv.StaleFlag(c, &stale)
 	return c
+}
+
+// bookText returns a book for a request. The canonical text lacks the kind, by which reported money counts.
+func bookText(book *price.Book) string {
+	text := string(book.Canonical())
+	if book.Kind == price.Sales {
+		return `{"kind":"sales",` + text[1:]
+	}
+	return text
 }
 
 // saySalesOnly names the meters that a report omits because they have no cost.
@@ -366,8 +377,9 @@ func showSpent(env *cmdenv.Env, v spentView, groupBy []string) error {
 	for i := range v.Products {
 		p := &v.Products[i]
 		if amount, ok := p.reported(); ok {
-			p.Charge, p.Units, p.Amount = "(reported directly)", amount, "-"
-		} else if p.SalesOnly {
+			p.Units = amount
+		}
+		if p.SalesOnly {
 			p.Charge, p.Amount = "(selling price only)", "-"
 		} else if p.Amount = chaincost.FormatAmount(p.Amount); p.Charge == "" {
 			p.Charge, p.Amount = "(no price)", "-"
@@ -466,7 +478,7 @@ only with people who may read them all.
 			if err != nil {
 				return err
 			}
-			req.Book, req.FromTimeNs, req.ToTimeNs = string(book.Canonical()), from, to
+			req.Book, req.FromTimeNs, req.ToTimeNs = bookText(book), from, to
 			t, err := env.Tenant()
 			if err != nil {
 				return err

@@ -29,8 +29,9 @@ corrects_day names the day that it belongs to:
   late_call    a model call of an earlier day was settled or resolved
   adjustment   a reversal or a backdated price book changed the cost of an earlier period
 
-A name that was erased, or that you may not read, appears as its ID. The exit code is 9 if rows may be
-missing, as when your role reads only your own usage.`,
+A name that was erased, or that you may not read, appears as its ID. The exit code is 9 if usage of
+models or of your own meters has no price, or if rows may be missing, as when your role reads only
+your own usage.`,
 		Annotations: map[string]string{cmdenv.WritesCSV: "true"},
 		Example:     "  creto usage statement 2026-12 >statement-2026-12.csv\n  creto usage statement --from 2026-10 --to 2027-01 --account engineering",
 		Args:        cobra.MaximumNArgs(1),
@@ -66,7 +67,9 @@ missing, as when your role reads only your own usage.`,
 			if file.Open {
 				env.Infof("the period has not ended, so its statement can still change")
 			}
-			if file.Unpriced {
+			if file.Partial {
+				env.Incomplete("rows marked partly_unpriced exclude usage without a price; `creto usage cost` names its meters")
+			} else if file.Unpriced {
 				env.Infof("warning: rows marked partly_unpriced exclude usage without a price")
 			}
 			saySalesOnly(env, file.SalesOnly)
@@ -79,7 +82,7 @@ missing, as when your role reads only your own usage.`,
 	}
 	c.Flags().StringVar(&from, "from", "", "first day or month, instead of MONTH")
 	c.Flags().StringVar(&to, "to", "", "day or month after the period (exclusive)")
-	c.Flags().StringVar(&book, "book", "", "ID of the price book, if several are in force")
+	c.Flags().StringVar(&book, "book", "", "count only the price book with this ID (default: all that have costs)")
 	c.Flags().BoolVar(&mark, "mark-estimates", false, "add the column estimated_price, which marks the rows with a fallback price")
 	return c
 }

@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -12,7 +13,7 @@ import (
 	"github.com/creto-systems/creto/internal/shellword"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/kind"
-	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/meter/price"
 	"github.com/creto-systems/creto/nhi/authz/roles"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
@@ -90,6 +91,13 @@ func activateDevPrices(ctx context.Context, env *cmdenv.Env, d *server.Dev, r *s
 	if err != nil {
 		return err
 	}
+	if fromList {
+		book.Kind = price.Costs
+	}
+	mark, err := invoicing.PlanMark(ctx, client, d.Tenant, book, "")
+	if err != nil {
+		return exit.LocalOr(err)
+	}
 	_, err = invoicing.SignBook(ctx, authority, kind.BookPropose, body)
 	outcome, _ := creto.Outcome(err)
 	active := outcome == verify.OutcomeExists // from an earlier start
@@ -101,8 +109,18 @@ func activateDevPrices(ctx context.Context, env *cmdenv.Env, d *server.Dev, r *s
 	}
 	// These lookups only explain which version applies, so they cannot fail a start.
 	previous, findErr := invoicing.FindBook(ctx, client, d.Tenant, book.ID)
+	if !active || mark != nil {
+		if err := setDevRoles(ctx, authority, ownerKey.ID, devRoles|roles.SetOf(roles.Billing)); err != nil {
+			return err
+		}
+	}
+	if mark != nil {
+		if err := errors.Join(mark.Send(ctx, authority, body.SHA256), mark.Send(ctx, owner, body.SHA256)); err != nil {
+			return err
+		}
+	}
 	if !active {
-		if err := approveDevPrices(ctx, authority, owner, ownerKey.ID, body); err != nil {
+		if _, err := invoicing.SignBook(ctx, owner, kind.BookActivate, body); err != nil {
 			return err
 		}
 	}
@@ -112,13 +130,4 @@ func activateDevPrices(ctx context.Context, env *cmdenv.Env, d *server.Dev, r *s
 		env.Infof("warning: --prices has changed; its version of %q lacks any model that `creto price add-model` added", book.ID)
 	}
 	return nil
-}
-
-// approveDevPrices gives dev-owner the billing role and has it approve a proposed book.
-func approveDevPrices(ctx context.Context, authority, owner *creto.Agent, ownerID nhi.ID, body *kind.BookBody) error {
-	if err := setDevRoles(ctx, authority, ownerID, devRoles|roles.SetOf(roles.Billing)); err != nil {
-		return err
-	}
-	_, err := invoicing.SignBook(ctx, owner, kind.BookActivate, body)
-	return err
 }

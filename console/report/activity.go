@@ -26,7 +26,7 @@ func (r *Reader) Activity(ctx context.Context, q url.Values, from, to int64, ses
 	a = &Activity{Outcomes: activity.Outcomes, Decisions: activity.Decisions, details: q.Get("details") != "", Search: activity.Search{
 		Conn: r.conn, Tenant: r.tenant[:], From: from, To: to, Limit: pageSize, Cursor: q.Get("cursor"),
 		Words: q.Get("q"), File: q.Get("file"), Where: q.Get("where"), Outcome: q.Get("outcome"),
-		Decision: q.Get("decision"), Rule: strings.TrimSpace(q.Get("rule")),
+		Decision: q.Get("decision"), Rule: strings.TrimSpace(q.Get("rule")), Book: strings.TrimSpace(q.Get("book")),
 	}}
 	err = a.Select(ctx, strings.TrimSpace(q.Get("person")), strings.TrimSpace(q.Get("decided_by")), strings.TrimSpace(q.Get("team")),
 		func(ctx context.Context, name string) (nhi.ID, error) { return r.resolve(ctx, names.Identity, name) },

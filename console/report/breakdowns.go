@@ -89,7 +89,7 @@ func (b *breakdowns) models(groups []*cretov1.GroupCost) {
 		if len(g.GetValues()) == 1 {
 			row.Filter = g.GetValues()[0]
 		}
-		// The API also counts directly reported money as unpriced. The page lists that separately.
+		// The API also counts money in another currency as unpriced. The page lists that separately.
 		row.Unpriced = g.GetUnpriced() && len(s.Unpriced) > 0
 		if row.Total.Exact != "0" || row.Filter != "" && row.Unpriced == g.GetUnpriced() {
 			s.Models.Rows = append(s.Models.Rows, row)

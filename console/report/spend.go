@@ -29,12 +29,12 @@ const (
 	maxRows   = 100       // of each table
 )
 
-// Spend is the cost of a time range under one price book, and thus in one currency.
+// Spend is the cost of a time range under the cost books or one selected book, in one currency.
 type Spend struct {
 	Range
 	Period, By     string
 	Books          []Option // in force during the range
-	Book           string   // empty if there is none
+	Book           string   // empty if there is none, or allCosts
 	Currency       string
 	Filters        []Filter
 	Agent, Account nhi.ID // that the filters select, or zero
@@ -46,7 +46,7 @@ type Spend struct {
 	Chart      *Chart // nil if there is no cost, or if Notes says why
 
 	People, Agents, Teams, Models, Products, Delegations Table
-	Reported                                             []string // money that programs reported, by currency
+	Reported                                             []string // money that programs reported in other currencies
 	Unpriced                                             []string // quantities without a price, by meter
 	Notes                                                []string
 	Command                                              string          // prints the same total
@@ -103,7 +103,7 @@ func (r *Reader) Spend(ctx context.Context, q url.Values) (*Spend, error) {
 		return s, inputErrorf("Spend cannot be grouped by %q.", s.By)
 	}
 	req := &cretov1.QueryCostRequest{
-		Tenant: r.tenant[:], FromTimeNs: s.From.UnixNano(), ToTimeNs: s.To.UnixNano(), GroupBy: []string{s.Dimension()}, AtTimeOfUse: true,
+		Tenant: r.tenant[:], FromTimeNs: s.From.UnixNano(), ToTimeNs: s.To.UnixNano(), GroupBy: []string{s.Dimension()},
 	}
 	if err := r.filter(ctx, s, q, req); err != nil {
 		return s, err
@@ -125,7 +125,7 @@ func (r *Reader) Spend(ctx context.Context, q url.Values) (*Spend, error) {
 	if s.Book == "" {
 		return s, r.unpricedUsage(ctx, s, req)
 	}
-	req.BookId = s.Book
+	req.BookId = s.bookID()
 	s.limitRows(req, q.Get("table"))
 	total, err := r.cost(ctx, req)
 	if err != nil {
@@ -162,23 +162,40 @@ func (r *Reader) books(ctx context.Context) (books []*cretov1.PriceBook, now tim
 	return books, now, nil
 }
 
-// chooseBook lists the books in force and selects the wanted one, or else the first with costs.
+// allCosts is the choice of all books with costs.
+const allCosts = "*"
+
+// bookID returns the ID that a query selects, or "" for all books with costs.
+func (s *Spend) bookID() string {
+	if s.Book == allCosts {
+		return ""
+	}
+	return s.Book
+}
+
+// chooseBook lists the books in force and selects the wanted one. The default is all books with costs,
+// or the first if their currencies differ.
 func (s *Spend) chooseBook(books []*cretov1.PriceBook, want string, now time.Time) error {
 	from, to := s.From.UnixNano(), min(s.To.UnixNano(), now.UnixNano()+1)
 	var first string
+	costs, currencies := make(map[string]bool), make(map[string]bool)
 	for _, b := range books {
 		if b.GetEffectiveNs() < to && (b.UntilNs == nil || b.GetUntilNs() > from) {
 			about := b.GetCurrency()
 			if b.GetSales() {
 				about += ", selling prices"
-			} else if first == "" || b.GetId() < first {
-				first = b.GetId()
+			} else {
+				costs[b.GetId()], currencies[about] = true, true
+				first = min(cmp.Or(first, b.GetId()), b.GetId())
 			}
 			s.Books = append(s.Books, Option{b.GetId(), fmt.Sprintf("%s (%s)", b.GetId(), about)})
 		}
 	}
 	slices.SortFunc(s.Books, func(a, b Option) int { return cmp.Compare(a.Value, b.Value) })
 	s.Books = slices.CompactFunc(s.Books, func(a, b Option) bool { return a.Value == b.Value })
+	if len(costs) > 1 && len(currencies) == 1 {
+		first, s.Books = allCosts, slices.Insert(s.Books, 0, Option{allCosts, "All costs"})
+	}
 	if want != "" && !slices.ContainsFunc(s.Books, func(o Option) bool { return o.Value == want }) {
 		return inputErrorf("The price book %q is not in force during this period.", want)
 	}
@@ -280,8 +297,8 @@ func (r *Reader) fill(ctx context.Context, s *Spend, res *cretov1.QueryCostRespo
 	if len(sold) > 0 {
 		s.Notes = append(s.Notes, fmt.Sprintf("Usage of %s has only selling prices, which are not costs.", strings.Join(sold, ", ")))
 	}
-	s.Command = fmt.Sprintf("creto usage cost --from %s --to %s --at-time-of-use", cliTime(s.From), cliTime(s.To))
-	if len(s.Books) > 1 {
+	s.Command = fmt.Sprintf("creto usage cost --from %s --to %s", cliTime(s.From), cliTime(s.To))
+	if len(s.Books) > 1 && s.Book != allCosts {
 		s.Command += " --book '" + strings.ReplaceAll(s.Book, "'", `'\''`) + "'"
 	}
 	for _, f := range s.Filters {

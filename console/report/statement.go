@@ -31,7 +31,7 @@ func (r *Reader) statement(ctx context.Context, s *Spend, req *cretov1.QueryCost
 		return InputError("A statement covers whole days and all models. Choose other dates, or remove the model filter.")
 	}
 	if req.GroupBy = nil; len(s.Books) > 1 {
-		req.BookId = s.Book
+		req.BookId = s.bookID()
 	}
 	file, err := statement.Fetch(ctx, r.conn, req, statement.Period(s.Range), markEstimates, nil)
 	switch {

@@ -26,6 +26,7 @@ type Search struct {
 	Where                string // words of the repository, branch, directory or client
 	Decision, Rule       string
 	Decider              []byte // a person whose vote decided
+	Book                 string // ID of the price book of sessions; by default, all that have costs
 	Limit                int    // of rows
 	Cursor               string // where the next request starts; empty at the start and the end
 

@@ -55,7 +55,7 @@ func (s *Search) Sessions(ctx context.Context, price Pricer) (page []Session, er
 	}
 	req := &cretov1.QueryCostRequest{
 		Tenant: s.Tenant, Owner: s.Person, Account: s.Team, FromTimeNs: s.From, ToTimeNs: s.To,
-		GroupBy: []string{kind.DimSession}, AtTimeOfUse: true, TopAccounts: &topAccounts, TopLinks: new(uint32),
+		GroupBy: []string{kind.DimSession}, BookId: s.Book, TopAccounts: &topAccounts, TopLinks: new(uint32),
 		TopGroups: new(uint32(min(offset+s.Limit+2, maxSessions))), // also the next page's first, and usage without a session
 	}
 	cost, err := price(ctx, req)

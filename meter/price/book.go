@@ -20,6 +20,9 @@ type Book struct {
 	Effective time.Time `json:"effective"`
 	// Approval is OnePerson if the tenant's authority can activate the book alone. It is otherwise empty.
 	Approval string `json:"approval,omitempty"`
+	// Kind is Costs or Sales in a file that says so. The ledger keeps it for all versions of the book.
+	// It is not part of the canonical text, so evidence has the same form for both kinds.
+	Kind string `json:"kind,omitempty"`
 	// Places is how many digits after the point an amount has; without it, what the currency has.
 	Places *int `json:"places,omitempty"`
 	// Rounding is how amounts are rounded, once and at the end: half_up without it.
@@ -34,6 +37,12 @@ type Book struct {
 // OnePerson is the Approval of a book that needs no second person. It is part of the book's hash, so
 // all evidence that rests on the book shows it.
 const OnePerson = "one-person"
+
+// The kinds of books.
+const (
+	Costs = "costs" // what the tenant pays; budgets and cost reports count it
+	Sales = "sales" // what its customers pay
+)
 
 // MarshalJSON encodes the book without the charges that are derived from its model table.
 func (b Book) MarshalJSON() ([]byte, error) {
@@ -220,14 +229,16 @@ func RepeatedKey(d *json.Decoder) string {
 func (b *Book) Canonical() []byte {
 	t := b.ModelTable
 	if t == nil || t.index == nil {
-		return canonical(b, nil)
+		hashed := *b
+		hashed.Kind = ""
+		return canonical(hashed, nil)
 	}
 	return canonical(b.withoutTable(), map[string]any{"model_table": json.RawMessage(t.index.encoding())})
 }
 
 func (b *Book) withoutTable() Book {
 	rest := *b
-	rest.Charges, rest.ModelTable = b.ownCharges(), nil
+	rest.Charges, rest.ModelTable, rest.Kind = b.ownCharges(), nil, ""
 	return rest
 }
 

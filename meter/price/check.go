@@ -24,6 +24,7 @@ func (b *Book) Check() error {
 	c.that(b.Effective.Location() == time.UTC && b.Effective.Nanosecond() == 0 && b.Effective.Year() > 0 && b.Effective.Year() < 10_000,
 		"effective", "not whole seconds in UTC")
 	c.that(b.Approval == "" || b.Approval == OnePerson, "approval", "not one-person")
+	c.that(b.Kind == "" || b.Kind == Costs || b.Kind == Sales, "kind", "not costs or sales")
 	c.that(b.Places == nil || *b.Places >= 0 && *b.Places <= maxPlaces, "places", "not between 0 and 12")
 	c.that(b.Rounding == "" || b.Rounding.known(), "rounding", "unknown")
 	for i, r := range b.Compatibility {

@@ -155,7 +155,7 @@ func TestCostUsesTheBookInForce(t *testing.T) {
 	s.wantGroups(cost.Question{To: change}, "0.02")
 
 	s.publish("euro", "EUR", testCharges)
-	refused(cost.Question{}, `several price books are in force ("euro", "list")`)
+	refused(cost.Question{}, `several price books are in force ("euro" in EUR, "list" in USD)`)
 	s.wantGroups(cost.Question{Currency: "USD"}, "7.02")
 	s.publish("list", "GBP", testCharges)
 	refused(cost.Question{BookID: "list"}, "changes its currency")

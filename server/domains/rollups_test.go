@@ -64,11 +64,11 @@ func TestPreparedReportsReadNoEvents(t *testing.T) {
 	prepare(0)
 	s.publish("list", "USD", testCharges)
 	s.useForADay()
-	prepare(6)
+	prepare(4)
 	s.wantPrepared("10.24")
 	prepare(0)
 	s.useForADay()
-	prepare(3)
+	prepare(2)
 	s.wantPrepared("20.48")
 }
 
@@ -82,8 +82,8 @@ func TestPreparerResumesAfterItsTimeLimit(t *testing.T) {
 		}
 		p := s.preparer(t.TempDir(), &read)
 		p.Progress = func(uint64, uint64) error { read++; time.Sleep(time.Hour); return nil }
-		if err := p.Prepare(t.Context()); err != nil || read != 9 {
-			t.Fatalf("read %d days with error %v, want 9", read, err)
+		if err := p.Prepare(t.Context()); err != nil || read != 6 {
+			t.Fatalf("read %d days with error %v, want 6", read, err)
 		}
 		s.wantPrepared("30.72")
 	})
@@ -100,8 +100,8 @@ func TestPreparerReadsUnsavedDaysOnce(t *testing.T) {
 	}
 	p := s.preparer(file, &read)
 	for range 2 {
-		if err := p.Prepare(t.Context()); err != nil || read != 6 {
-			t.Fatalf("read %d days with error %v, want 6", read, err)
+		if err := p.Prepare(t.Context()); err != nil || read != 4 {
+			t.Fatalf("read %d days with error %v, want 4", read, err)
 		}
 	}
 }

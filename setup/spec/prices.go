@@ -43,6 +43,9 @@ func (f *File) ReadBook(text []byte, now time.Time, current *price.Book) (book *
 	if err != nil {
 		return nil, f.ErrorAt(f.PricesKey(), "%v; use a price book, or LiteLLM's model_prices_and_context_window.json", err)
 	}
+	if book.Kind == price.Sales {
+		return nil, f.ErrorAt(f.PricesKey(), "the prices of model calls are costs; publish selling prices with `creto price publish`")
+	}
 	if book, err = f.addProviderPrices(book); err != nil {
 		return nil, err
 	}

@@ -32,7 +32,7 @@ func TestConsoleApprovesASalesMark(t *testing.T) {
 	orPanic(0, setup.publishPrices(t.Context(), new(planItem), orPanic(invoicing.ParseBook([]byte(sellingPrices))), false))
 	ada.approvePrices()
 	send := func(id string, sales bool) {
-		orPanic(invoicing.MarkBook(t.Context(), setup.conn, setup.authority, invoicing.Mark{ID: id, Sales: sales}))
+		orPanic(0, invoicing.MarkBook(t.Context(), setup.conn, setup.authority, invoicing.Mark{ID: id, Sales: sales}))
 	}
 	wantSales := func(want bool) {
 		t.Helper()

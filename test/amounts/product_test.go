@@ -316,7 +316,7 @@ func (p *product) spent() (cents int64) {
 func (p *product) cost(from time.Time, book string) (amount *big.Rat, err error) {
 	p.read(func(s *ledger.Snapshot) {
 		var a *cost.Answer
-		q := cost.Question{From: from.UnixNano(), BookID: book, AtTimeOfUse: true, Options: cost.Options{Books: p.domains.Books}}
+		q := cost.Question{From: from.UnixNano(), BookID: book, Options: cost.Options{Books: p.domains.Books}}
 		if a, err = cost.Query(p.T.Context(), s, p.tenant, q, s.Time()); err == nil {
 			amount = number(a.Amount.String())
 		}

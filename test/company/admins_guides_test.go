@@ -139,17 +139,23 @@ func adminGuides(t *testing.T, c *company, deputy *person, payments *stripe.Serv
 	proposed := change("price add-model birch --input 3 --output 15 --cache-read 0.30 --cache-write 3.75 -q", "Propose the price book", "|birch|")
 	wantText(t, deputy.change(t, "price approve "+proposed, "Approve the price book", "|birch|"), "active")
 	run("price show "+proposed, "birch")
-	book := "id: boxes\ncurrency: USD\neffective: 2025-01-01\ncharges:\n  - {id: boxes, meter: boxes, tiers: [{price: 2}]}\n"
+	book := "id: boxes\nkind: sales\ncurrency: USD\neffective: 2025-01-01\ncharges:\n  - {id: boxes, meter: boxes, tiers: [{price: 2}]}\n"
 	admin.write(t, "prices.yaml", book+"  - {id: gpu, meter: gpu_seconds, tiers: [{price: 0.01}]}\n")
-	g.exit(1, "price publish prices.yaml", "line 6", "add `unit: s`")
+	g.exit(1, "price publish prices.yaml", "line 7", "add `unit: s`")
 	admin.write(t, "prices.yaml", book)
 	deputy.write(t, "prices.yaml", book)
 	change("price publish prices.yaml")
 	own := admin.send(t, "price", "approve", "prices.yaml")
-	admin.wantRefused(t, own.page+"/confirm", admin.browser.Sign(t, own.page+"/confirm", map[string][]string{"code": {own.code}}), "Could not approve the price book")
+	admin.wantRefused(t, own.page+"/confirm", admin.browser.Sign(t, own.page+"/confirm", map[string][]string{"code": {own.code}}), "Could not mark the price book")
 	own.wantEnd(t, 2, "refused")
 	deputy.change(t, "price approve prices.yaml")
 	g.ran = append(g.ran, "price approve")
+
+	// A second book with costs adds to the first in every report. It prices what the first lacks.
+	g.exit(9, "usage cost --from 2026-01", "usage of tokens without a price")
+	admin.write(t, "own.yaml", "{id: own, kind: costs, currency: USD, effective: 2025-01-01, charges: [{id: tokens, meter: tokens, tiers: [{price: 0.01}]}]}")
+	deputy.change(t, "price approve "+change("price publish own.yaml -q"))
+	run("activity --sessions")
 
 	// Billing. The subscription starts in a month that has ended.
 	change("customer create --name Globex --currency USD", "Create the account", "Set the customer")
@@ -162,8 +168,8 @@ func adminGuides(t *testing.T, c *company, deputy *person, payments *stripe.Serv
 	run("invoice verify invoices/INV-000001.json --trust trust.txt")
 	change("invoice pay INV-000001")
 	run("ledger export --to 0s --payloads --out log.creto-complete")
-	run("usage cost --book models --from 2026-01")
-	run("usage statement --book models " + time.Now().UTC().Format("2006-01"))
+	run("usage cost --from 2026-01", "0.50 USD")
+	run("usage statement " + time.Now().UTC().Format("2006-01"))
 	change("account create --name retail")
 	change("account move Globex --to retail", "|Parent|the root account|retail (")
 	change("wallet create Globex 500 --price 450", "500.00 USD")

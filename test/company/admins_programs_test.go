@@ -42,7 +42,7 @@ func (g *guideReader) readToken(name string) string {
 
 func (g *guideReader) migrate() {
 	t, c := g.t, g.admin.company
-	book := "id: standard\ncurrency: EUR\neffective: 1970-01-01T00:00:00Z\ncharges:\n  - {id: tokens, meter: tokens_total, tiers: [{price: 2, per: 1000}]}\n"
+	book := "id: standard\nkind: sales\ncurrency: EUR\neffective: 1970-01-01T00:00:00Z\ncharges:\n  - {id: tokens, meter: tokens_total, tiers: [{price: 2, per: 1000}]}\n"
 	g.admin.write(t, "standard.yaml", book)
 	g.deputy.write(t, "standard.yaml", book)
 	g.change("price publish standard.yaml")
@@ -167,7 +167,7 @@ func (g *guideReader) messaging() {
 	g.pipe(draft, "message disclose "+id+" --agent editor --out draft.creto-message")
 	g.run("verify draft.creto-message --trust trust.txt")
 	g.run("message accept-keys editor " + fingerprint + " --agent writer")
-	g.run("usage cost --by-chain --book models")
+	g.run("usage cost --by-chain --agent writer")
 	g.run("usage prove --by-chain --book models --out chains.creto-cost")
 	g.run("verify chains.creto-cost --trust trust.txt")
 

@@ -167,7 +167,7 @@ func TestLostBilling(t *testing.T) {
 	o, ada := c.operator, c.people["ada"]
 	c.deputy.approvePrices(t)
 	c.deputy.loginAs(t, "tenant-admin")
-	const book = "id: scans\ncurrency: USD\neffective: 2026-01-01\ncharges:\n  - {id: pages, meter: pages, tiers: [{price: 4}]}\n"
+	const book = "id: scans\nkind: sales\ncurrency: USD\neffective: 2026-01-01\ncharges:\n  - {id: pages, meter: pages, tiers: [{price: 4}]}\n"
 	c.admin.write(t, "scans.yaml", book)
 	c.deputy.write(t, "scans.yaml", book)
 	for _, command := range []string{

@@ -75,8 +75,8 @@ func serviceIsSold(t *testing.T, c *company) {
 	find(t, report, `(?s)\nnet +54\.00\ntotal +64\.26\n.*\nverdict +pass\n`)
 }
 
-// publishSellingPrices activates and marks the book. The admin proposes both changes, and finance
-// approves them in the console with the billing role.
+// publishSellingPrices activates a book that does not state its kind yet. The admin proposes it, and
+// finance approves it in the console with the billing role.
 func publishSellingPrices(t *testing.T, c *company, finance *person, id, prices string) {
 	admin := c.admin
 	page := c.console("/people/" + finance.id)
@@ -86,12 +86,12 @@ func publishSellingPrices(t *testing.T, c *company, finance *person, id, prices 
 	admin.browser.Confirm(t, page+"/roles", url.Values{"role": {"member", "billing"}, "held": {held}})
 
 	admin.write(t, id+".yaml", prices)
-	book := admin.change(t, "price publish "+id+".yaml -q")
-	finance.browser.Confirm(t, c.console("/prices/"+book+"/approve"), url.Values{})
-	admin.change(t, "price mark "+id+" --sales", "|Sales|yes|")
+	admin.wantFailure(t, 1, "price publish "+id+".yaml", "`kind: sales`")
+	admin.write(t, id+".yaml", "kind: sales\n"+prices)
+	book := admin.change(t, "price publish "+id+".yaml -q", "|Sales|yes|")
 	list := finance.browser.Get(t, c.console("/prices"))
-	mark := find(t, list.Body, `(?s)(/prices/\w+/mark).*`+id+`.*draws on no budget.*Approve mark`)
-	finance.browser.Confirm(t, c.console(mark), url.Values{"sales": {list.Field(t, "sales")}})
+	find(t, list.Body, `(?s)`+id+`.*draws on no budget`)
+	finance.browser.Confirm(t, c.console("/prices/"+book+"/approve"), url.Values{"sales": {list.Field(t, "sales")}})
 }
 
 // costs has engineering's budget, and the total of the company's cost report.

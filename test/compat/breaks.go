@@ -28,6 +28,37 @@ var Breaks = []Break{
 		Old:       "exec " + addModel + "soon",
 		New:       "! exec " + addModel + "soon",
 	},
+	{Changelog: bookKinds, Test: "TestCommandsAndFlags", Report: "creto price mark: removed"},
+	{Changelog: "`--at-time-of-use` is gone", Test: "TestCommandsAndFlags", Report: "creto usage cost --at-time-of-use: removed"},
+	script(bookKinds, "price_mark.txt", "id: sales\n", "id: sales\nkind: sales\n"),
+	script(bookKinds, "price_mark.txt", "! exec creto usage cost\n", ""),
+	script(bookKinds, "price_mark.txt", "exec creto price mark sales --sales --as dev-approver\nstderr 'a second person'\n! exec creto price mark sales --sales --as dev-approver\nstderr 'already proposed'\nexec creto price mark sales --sales --as dev-owner -o json\nstdout '\"sales\": *true'\nexec creto price mark sales --sales --as dev-owner\n", ""),
+	script(unpricedCost, "price_mark.txt", "exec creto usage cost --group-by format\n", "exit 9 creto usage cost --group-by format\n"),
+	script(unpricedCost, "price_mark.txt", "exec creto usage statement --from 2020-01 --to 2099-01\nstderr", "exit 9 creto usage statement --from 2020-01 --to 2099-01\nstderr"),
+	script(unpricedCost, "price_mark.txt", "exec creto usage cost\nstderr 'excludes", "exit 9 creto usage cost\nstderr 'excludes"),
+	script(unpricedCost, "cost.txt", "exec creto usage cost --agent bot --group-by model\nstdout '^\\(none", "exit 9 creto usage cost --agent bot --group-by model\nstdout '^\\(none"),
+	script(unpricedCost, "cost.txt", "exec creto usage cost --by-chain\n", "exit 9 creto usage cost --by-chain\n"),
+	script(unpricedCost, "cost.txt", "exec creto usage cost --by-chain --agent", "exit 9 creto usage cost --by-chain --agent"),
+	script(unpricedCost, "cost.txt", "exec creto usage cost -o json", "exit 9 creto usage cost -o json"),
+	script(reportedMoney, "cost.txt", "grep '0.066132", "grep '0.206132"),
+	script(unpricedCost, "invoice.txt", "exec creto usage cost --book prices.yaml", "exit 9 creto usage cost --book prices.yaml"),
+	script(unpricedCost, "cost_rollups.txt", "1000\nexec creto usage cost", "1000\nexit 9 creto usage cost"),
+	script(unpricedCost, "cost_rollups.txt", "bot\nexec creto usage cost", "bot\nexit 9 creto usage cost"),
+	script(unpricedCost, "reverse.txt", "exec creto usage cost", "exit 9 creto usage cost"),
+	script(unpricedCost, "invoice.txt", "exec creto usage cost --book defined.yaml", "exit 9 creto usage cost --book defined.yaml"),
+	{Changelog: reportedGone, Test: "TestPythonAPI", Report: "creto.models.Cost.__init__(ceiling_meters): Positional parameter was moved"},
+	{Changelog: reportedGone, Test: "TestPythonAPI", Report: "creto.models.Cost.__init__(currency): Positional parameter was moved"},
+	{Changelog: reportedGone, Test: "TestPythonAPI", Report: "creto.models.Cost.__init__(exact): Positional parameter was moved"},
+	{Changelog: reportedGone, Test: "TestPythonAPI", Report: "creto.models.Cost.__init__(groups): Positional parameter was moved"},
+	{Changelog: reportedGone, Test: "TestPythonAPI", Report: "creto.models.Cost.__init__(unpriced_meters): Positional parameter was moved"},
+	{Changelog: reportedGone, Test: "TestPythonAPI", Report: "creto.models.Cost.__init__(why): Positional parameter was moved"},
+	{Changelog: reportedGone, Test: "TestPythonAPI", Report: "creto.models.Cost.__init__(reported): Parameter was removed"},
+	{Changelog: reportedGone, Test: "TestPythonAPI", Report: "creto.models.Cost.reported: Public object was removed"},
+	typeScript(reportedGone, "Client().cost().reported: removed"),
+	typeScript(reportedGone, "Client.cost().reported: removed"),
+	typeScript(reportedGone, "Cost.reported: removed"),
+	typeScript(reportedGone, "ToolApprovals(client).cost().reported: removed"),
+	typeScript(reportedGone, "gatewaySettings(client).cost().reported: removed"),
 	script(twoReadings, "strict_files.txt", "exec creto apply -f doubtful --yes\n", "exit 1 creto apply -f doubtful --yes\n"),
 	script(twoReadings, "inputfiles.txt", "exec creto price simulate --book book.yaml --usage doubtful.yaml -q\nstdout '^0\\.19$'", "exit 1 creto price simulate --book book.yaml --usage doubtful.yaml"),
 	script(twoReadings, "config_gateways.txt", "exec creto config check programs.yaml", "exit 1 creto config check programs.yaml"),
@@ -298,6 +329,10 @@ const (
 	chosenTrust = "Verification needs a trust file that you chose."
 	cachePrices = "A model without a family needs its cache prices"
 
+	bookKinds     = "A tenant's second price book must state its kind,"
+	unpricedCost  = "`usage cost` and `usage statement` if usage of models or of your own meters has no price."
+	reportedMoney = "Cost reports and statements include reported and settled money,"
+	reportedGone  = "`Cost.reported` is gone"
 	newTenants   = "New tenants are strict"
 	createFlags  = "`tenant create` has no `--strict` or `--member-default`"
 	setStrict    = "`tenant set --strict` also makes `member` the default role, and cannot be turned off"

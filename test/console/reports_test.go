@@ -12,6 +12,7 @@ import (
 	"net/http/cookiejar"
 	"net/url"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -62,6 +63,18 @@ func seedReports(t *testing.T, d *devCluster) {
 		"usage add llm_tokens_input=5000 --agent coder --dim model=unlisted --dim repository=example.com/acme/api", "usage add cost_eur=0.45EUR --agent coder",
 		"dev clock advance next-month", "dev clock advance 25h",
 		"invoice run --period last --issue --leave-unpriced --tax VAT=19 --out "+d.dir)
+}
+
+// partial returns the output of a command that must exit with 9, because some usage has no price.
+func (d *devCluster) partial(t *testing.T, command string) string {
+	t.Helper()
+	cmd := exec.CommandContext(t.Context(), d.bin, strings.Fields(command)...)
+	cmd.Env = d.environ()
+	out, err := cmd.Output()
+	if cmd.ProcessState.ExitCode() != 9 {
+		t.Fatalf("creto %s: got %v and\n%s\nwant exit code 9", command, err, out)
+	}
+	return strings.TrimSpace(string(out))
 }
 
 // viewer is a signed-in person without a browser.
@@ -133,7 +146,7 @@ func TestReports(t *testing.T) {
 			Amount, Rounded string
 			Groups, Links   []row
 		}
-		decode(t, &cost, append(strings.Fields(find(`id="command">creto ([^<]*)`, page)[0]), "--group-by", "model")...)
+		check(t, json.Unmarshal([]byte(d.partial(t, find(`id="command">creto ([^<]*)`, page)[0]+" --group-by model -o json")), &cost))
 		var invoice struct{ Net string }
 		decode(t, &invoice, "invoice", "show", filepath.Join(d.dir, "INV-000001.json"))
 		// 3 x (3.703701 + 1.14814815) for tokens; 100 searches at 0.10 and 140 at 0.01.
@@ -190,11 +203,11 @@ func TestReports(t *testing.T) {
 		v.get("invoices?format=csv", 200, "INV-000001,Acme,", ",issued,30.89,0,USD")
 		v.get("invoices/INV-000001?format=csv", 200, "0.15 per 1M,3.44,USD")
 
-		got := ids.ReplaceAllString(d.creto(t, "usage", "cost", "--agent", "coder", "-o", "csv"), "ID")
+		got := ids.ReplaceAllString(d.partial(t, "usage cost --agent coder -o csv"), "ID")
 		if want := "coder,ID,dev-owner > planner > coder,ID,11.111103,0,0,0,11.111103,USD"; !strings.HasSuffix(got, want) {
 			t.Errorf("usage cost -o csv: got\n%s\nwant the last row %s", got, want)
 		}
-		got = d.creto(t, "usage", "cost", "--group-by", "model", "-o", "csv")
+		got = d.partial(t, "usage cost --group-by model -o csv")
 		if want := "model,amount,currency,partly_unpriced\nsmall,14.84444445,USD,false\nlarge,11.111103,USD,false\n"; !strings.HasPrefix(got, want) {
 			t.Errorf("usage cost --group-by model -o csv: got\n%s\nwant first\n%s", got, want)
 		}

@@ -119,13 +119,8 @@ func TestStatementSurvivesAChangeOfTeam(t *testing.T) {
 			t.Errorf("Spend by %s: got %q, want %q", table, got, want)
 		}
 	}
-	for flag, warns := range map[string]bool{"--at-time-of-use=false": true, "--at-time-of-use": false} {
-		cmd := exec.CommandContext(t.Context(), d.bin, "usage", "cost", "--from", month, "--account", "data", flag)
-		cmd.Env = d.environ()
-		out, err := cmd.CombinedOutput()
-		if err != nil || strings.Contains(string(out), "pass --at-time-of-use") != warns || strings.Contains(string(out), "0.034") == warns {
-			t.Errorf("usage cost %s: got %v and\n%s\nwant a warning instead of ada's cost: %t", flag, err, out, warns)
-		}
+	if got := d.creto(t, "usage", "cost", "--from", month, "--account", "data"); !strings.Contains(got, "0.034") {
+		t.Errorf("usage cost: got\n%s\nwant ada's cost before her move", got)
 	}
 
 	bill := filepath.Join(t.TempDir(), "bill.csv")

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/grpc/status"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
 	"github.com/creto-systems/creto/cli/exit"
@@ -40,6 +41,9 @@ Standard error says what was not searched.`,
 			}
 			if sessions && (s.Words+s.File+s.Where+s.Outcome+s.Decision+s.Rule+decider != "" || env.Settings.Output == cmdenv.CSV) {
 				return exit.UsageError(errors.New("--sessions cannot be combined with words, --file, --where, --outcome, --decision, --decided-by, --rule or -o csv"))
+			}
+			if s.Book != "" && !sessions {
+				return exit.UsageError(errors.New("--book requires --sessions"))
 			}
 			if s.From, s.To, err = cmdenv.TimeRange(from, to); err != nil {
 				return err
@@ -74,6 +78,7 @@ Standard error says what was not searched.`,
 	f.Uint16Var(&limit, "limit", 0, "show at most this many rows (default: 50 in a table, otherwise all)")
 	f.StringVar(&s.Cursor, "cursor", "", "continue an earlier command that had the same filters")
 	f.BoolVar(&sessions, "sessions", false, "list sessions instead, the most expensive first")
+	f.StringVar(&s.Book, "book", "", "with --sessions, count only the price book with this ID (default: all that have costs)")
 	return c
 }
 
@@ -93,7 +98,9 @@ func printToolCalls(ctx context.Context, env *cmdenv.Env, s *activity.Search, de
 
 func printSessions(ctx context.Context, env *cmdenv.Env, s *activity.Search, price activity.Pricer) error {
 	sessions, err := s.Sessions(ctx, price)
-	if err != nil {
+	if message := status.Convert(err).Message(); strings.HasPrefix(message, "several price books") {
+		return exit.UsageError(errors.New(message), "pass an ID with --book")
+	} else if err != nil {
 		return err
 	}
 	defer printNotes(env, s)

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -239,5 +240,5 @@ func approvalHints(plan *manifest.Plan) (hints []string) {
 			hints = append(hints, fmt.Sprintf("to activate price book %s, a second person with the billing role must run `creto price approve %s`", a.BookID, a.Source))
 		}
 	}
-	return hints
+	return slices.Compact(hints)
 }

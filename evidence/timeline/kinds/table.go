@@ -347,7 +347,7 @@ func newTable() map[string]Kind {
 		meter.BookMark: {Body: meter.MarkBody{},
 			Timeline: "mark/Marked a price book as selling prices or costs",
 			Action:   "mark the price book", Family: "mark", Key: by("ID"),
-			Lost: "Marked the price book {id}", Repeat: "creto price mark {id} --sales={sales}"},
+			Lost: "Marked the price book {id}", Repeat: "publish and approve {id} again with its kind"},
 		meter.BookPropose: {Body: meter.BookBody{},
 			Timeline: "propose/Proposed a price book",
 			Action:   "propose the price book", Family: "book", Key: by("ID"), Flags: Proposable},

@@ -25,14 +25,14 @@ const (
 type QueryCostRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Tenant []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// Filter by account and its current descendants. Empty means the whole tenant.
+	// Filter by account and its descendants at the time of use. Empty means the whole tenant.
 	Account []byte `protobuf:"bytes,2,opt,name=account,proto3" json:"account,omitempty"`
 	// Filter by delegation link and its descendants.
 	LinkId     []byte `protobuf:"bytes,3,opt,name=link_id,json=linkId,proto3" json:"link_id,omitempty"`
 	FromTimeNs int64  `protobuf:"varint,4,opt,name=from_time_ns,json=fromTimeNs,proto3" json:"from_time_ns,omitempty"`
 	// End of the time range. 0 means now.
 	ToTimeNs int64 `protobuf:"varint,5,opt,name=to_time_ns,json=toTimeNs,proto3" json:"to_time_ns,omitempty"`
-	// A price book as JSON. If empty, each version of the stored book prices the time in which it
+	// A price book as JSON. If empty, each version of each cost book prices the time in which it
 	// is in force, as a billing period of its own. Usage before the first version has no price.
 	Book        string      `protobuf:"bytes,6,opt,name=book,proto3" json:"book,omitempty"`
 	Consistency Consistency `protobuf:"varint,7,opt,name=consistency,proto3,enum=creto.v1.Consistency" json:"consistency,omitempty"`
@@ -40,17 +40,17 @@ type QueryCostRequest struct {
 	Agent []byte `protobuf:"bytes,8,opt,name=agent,proto3" json:"agent,omitempty"`
 	// Dimensions to break the total down by, such as model.
 	GroupBy []string `protobuf:"bytes,9,rep,name=group_by,json=groupBy,proto3" json:"group_by,omitempty"`
-	// Selects a stored book by its ID if several are in force.
+	// Selects one stored book, and leaves out the meters that only other books price.
 	BookId string `protobuf:"bytes,10,opt,name=book_id,json=bookId,proto3" json:"book_id,omitempty"`
-	// Selects a stored book by its ISO 4217 currency if several are in force.
+	// Selects the cost books in an ISO 4217 currency.
 	Currency string `protobuf:"bytes,11,opt,name=currency,proto3" json:"currency,omitempty"`
 	// Filter by the person at the root of the delegation chain. Includes what that person used
 	// without a delegation.
 	Owner []byte `protobuf:"bytes,12,opt,name=owner,proto3" json:"owner,omitempty"`
 	// Filter by the values of the dimensions in group_by, in the same order. Empty means all groups.
 	GroupValues []string `protobuf:"bytes,13,rep,name=group_values,json=groupValues,proto3" json:"group_values,omitempty"`
-	// Use the account tree as it was at the time of each use, also for the account filter. An
-	// account that moved then has a row under each of its parents.
+	// Ignored. Every query uses the account tree as it was at the time of each use, so an
+	// account that moved has a row under each of its parents.
 	AtTimeOfUse bool `protobuf:"varint,14,opt,name=at_time_of_use,json=atTimeOfUse,proto3" json:"at_time_of_use,omitempty"`
 	// Return the statement of the time range instead of the breakdowns. Later events do not change it.
 	// The range must be whole UTC days. It cannot be combined with book or group_by.
@@ -271,7 +271,7 @@ type QueryCostResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Exact decimal total. Each breakdown adds up to it.
 	Amount string `protobuf:"bytes,1,opt,name=amount,proto3" json:"amount,omitempty"`
-	// Total rounded by the price book's rules. For a whole tenant, this is the invoice's net amount.
+	// Total rounded by the price book's rules. Both include money that programs reported.
 	Rounded  string         `protobuf:"bytes,2,opt,name=rounded,proto3" json:"rounded,omitempty"`
 	Currency string         `protobuf:"bytes,3,opt,name=currency,proto3" json:"currency,omitempty"`
 	Products []*ProductCost `protobuf:"bytes,4,rep,name=products,proto3" json:"products,omitempty"`
@@ -297,11 +297,11 @@ type QueryCostResponse struct {
 	// The price books that were used, in time order.
 	Books      []*CostBook `protobuf:"bytes,15,rep,name=books,proto3" json:"books,omitempty"`
 	ModelUsage *ModelUsage `protobuf:"bytes,16,opt,name=model_usage,json=modelUsage,proto3" json:"model_usage,omitempty"`
-	// Accounts that moved after their usage, so that at_time_of_use gives another result.
+	// Always 0.
 	MovedAccounts uint32 `protobuf:"varint,17,opt,name=moved_accounts,json=movedAccounts,proto3" json:"moved_accounts,omitempty"`
-	// True if the request had at_time_of_use.
+	// Always true.
 	AtTimeOfUse bool `protobuf:"varint,18,opt,name=at_time_of_use,json=atTimeOfUse,proto3" json:"at_time_of_use,omitempty"`
-	// With at_time_of_use: a reversal or a backdated price book crosses an end of the time range, so
+	// True if a reversal or a backdated price book crosses an end of the time range, so
 	// the statement can have another total.
 	Restated bool `protobuf:"varint,19,opt,name=restated,proto3" json:"restated,omitempty"`
 	// Set if the request has statement. StreamCost sends it in several messages, and the last has

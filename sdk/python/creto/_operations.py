@@ -354,11 +354,9 @@ class Operations:
         answer = yield from self._nodes.call("POST", f"{self._tenant}/cost", body=body)
         charges = [charge for product in answer["products"] for charge in product["charges"]]
         costs = [charge for charge in charges if not charge.get("sales_only")]
-        unpriced = {charge["meter"]: charge["units"] for charge in costs if not charge["charge"]}
-        reported = unpriced.pop(values.money_meter(answer["currency"]), 0)
+        unpriced = {charge["meter"] for charge in costs if not charge["charge"]}
         return Cost(
             amount=Decimal(answer["amount"]),
-            reported=values.from_units(int(reported)),
             currency=answer["currency"],
             exact=answer["exact"],
             why=answer["why"],

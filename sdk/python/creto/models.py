@@ -79,7 +79,7 @@ class CostGroup:
     dims: dict[str, str]
     amount: Decimal
     unpriced: bool
-    """True if `amount` leaves out usage that has no price, or money that was reported directly."""
+    """True if `amount` leaves out usage that has no price, or money in another currency."""
 
 
 @dataclass(frozen=True)
@@ -87,9 +87,7 @@ class Cost:
     """The exact, unrounded cost of usage."""
 
     amount: Decimal
-    """The cost by the price book. It does not include `reported`."""
-    reported: Decimal
-    """Money in `currency` that programs reported directly, with `cost=` or `settle`."""
+    """The cost by the price books, and the money that programs reported with `cost=` or `settle`."""
     currency: str
     exact: bool
     """False if the result is incomplete; `why` gives the reason."""

@@ -5,7 +5,7 @@ import type { Fields } from "./fields.js";
 import { formatId } from "./ids.js";
 import { levelOf } from "./results.js";
 import type { Amount, Budget, Cost, Quota, TimeRange, UsageQuery, UsageRow } from "./types.js";
-import { formatMoney, moneyMeter, type Scale, toAmount, toDate, toMeter, toNanoseconds, toResetTime, unitOf } from "./values.js";
+import { moneyMeter, type Scale, toAmount, toDate, toMeter, toNanoseconds, toResetTime, unitOf } from "./values.js";
 
 /** A usage query needs an end. The margin covers a client clock that is behind the ledger's. */
 const OPEN_END_MS = 60 * 60 * 1000;
@@ -96,14 +96,12 @@ export function readCost(response: Fields, groupBy: readonly string[]): Cost {
   const meters = (list: Fields[]): string[] => [...new Set(list.map((charge) => charge.text("meter")))].sort();
   const currency = response.text("currency");
   const unpriced = charges.filter((charge) => charge.text("charge") === "" && !charge.flag("sales_only"));
-  const reported = unpriced.find((charge) => charge.text("meter") === moneyMeter(currency));
   return {
     amount: response.require("amount").text("amount"),
-    reported: formatMoney(reported?.integer("units") ?? 0n, currency),
     currency,
     exact: response.flag("exact"),
     why: response.text("why"),
-    unpricedMeters: meters(unpriced.filter((charge) => charge !== reported)),
+    unpricedMeters: meters(unpriced),
     ceilingMeters: meters(charges.filter((charge) => charge.flag("ceiling"))),
     groups: response.objects("groups").map((group) => {
       const values = group.texts("values");

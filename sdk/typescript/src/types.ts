@@ -180,10 +180,8 @@ export interface UsageRow {
 }
 
 export interface Cost {
-  /** The cost by the price book. It does not include `reported`. */
+  /** The cost by the price books, and the money that programs reported with `cost` or `settle`. */
   amount: Money;
-  /** Money in `currency` that programs reported directly, with `cost` or `settle`. */
-  reported: Money;
   currency: string;
   /** False if the amount is incomplete; `why` has the reason. */
   exact: boolean;
@@ -200,6 +198,6 @@ export interface CostGroup {
   /** A value is empty if the usage lacks the dimension. */
   dims: Record<string, string>;
   amount: Money;
-  /** True if the amount excludes usage that has no price, or money that was reported directly. */
+  /** True if the amount excludes usage that has no price, or money in another currency. */
   unpriced: boolean;
 }

@@ -138,9 +138,9 @@ test("results show what the price book does not cover", async () => {
   assert.deepEqual((await client.record({ widgets: 1 })).unpricedMeters, ["widgets"]);
   await client.record({}, { cost: "0.02" });
   await (await client.reserveBudget("0.50")).settle("0.12");
-  assertHas(await client.cost(), { reported: "0.14", unpricedMeters: ["widgets"], ceilingMeters: [] });
+  assertHas(await client.cost(), { amount: "0.14", unpricedMeters: ["widgets"], ceilingMeters: [] });
   await client.recordResponse({ model: "other", usage: { prompt_tokens: 1000 } }, "mistral");
-  assertHas(await client.cost(), { amount: "0.002", ceilingMeters: ["llm_tokens_input"] });
+  assertHas(await client.cost(), { amount: "0.142", ceilingMeters: ["llm_tokens_input"] });
 });
 
 test("model responses are priced, and a read token can query an account", async () => {

@@ -30,8 +30,7 @@ def test_examples(creto_cluster, monkeypatch, tmp_path):
     assert scope["report"].ok
     with scope["client"] as client:
         assert client.budgets()[0].used == Decimal("0.143")
-        cost = client.cost()
-        assert (cost.amount, cost.reported) == (Decimal("0.003"), Decimal("0.14"))
+        assert client.cost().amount == Decimal("0.143")
     scope["test_payment_needs_approval"](creto_cluster, monkeypatch)
     payer = creto_cluster.create_agent(scope="pay,quota.reserve,quota.close", budget="5USD/day")
     with payer.client() as client, ThreadPoolExecutor() as pool:
@@ -67,4 +66,4 @@ def test_waiting_for_a_gateway_call(agent, provider):
     with agent.client() as client:
         scope["wait_for_settlement"](client)
         cost = client.cost()
-        assert (cost.amount, cost.reported) == (Decimal("0.00007"), 0)
+        assert cost.amount == Decimal("0.00007")

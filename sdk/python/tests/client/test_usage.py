@@ -155,12 +155,12 @@ def test_results_show_what_the_price_book_does_not_cover(connect):
     assert client.record(cost="0.02").unpriced_meters == ()
     client.reserve_budget("0.50").settle("0.12")
     cost = client.cost()
-    assert (cost.amount, cost.reported) == (0, Decimal("0.14"))
+    assert cost.amount == Decimal("0.14")
     assert (cost.unpriced_meters, cost.ceiling_meters) == (["widgets"], [])
 
     client.record_response({"model": "other", "usage": {"prompt_tokens": 1000}}, provider="openai")
     cost = client.cost()
-    assert (cost.amount, cost.ceiling_meters) == (Decimal("0.003"), ["llm_tokens_input"])
+    assert (cost.amount, cost.ceiling_meters) == (Decimal("0.143"), ["llm_tokens_input"])
 
 
 def test_money_is_exact_and_rounds_up(agent):
