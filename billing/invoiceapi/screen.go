@@ -25,7 +25,7 @@ import (
 const screenTimeout = 8 * time.Second
 
 // Screen refuses to issue an invoice whose amount is wrong because a client applied included units by
-// calendar month, or missed a subscription change. It has the type of edge.Config.Screen. An invoice that it cannot check is issued, and
+// calendar month, missed a subscription change, or billed a guessed price. It has the type of edge.Config.Screen. An invoice that it cannot check is issued, and
 // reviewed again whenever it is read.
 func (s *service) Screen(ctx context.Context, ev *nhi.Event, addenda []nhi.Addendum) (refusal error) {
 	if ev.Kind != kind.InvoiceIssue || len(addenda) == 0 {
@@ -46,6 +46,10 @@ func (s *service) Screen(ctx context.Context, ev *nhi.Event, addenda []nhi.Adden
 	defer end()
 	_ = s.withSession(ctx, ev.Tenant[:], progress, func(x *session) error {
 		if x.view.Active() < level.Allowances {
+			return nil
+		}
+		if guess := invoicing.CheckNoGuess(inv, nil); guess != nil && !x.isIssued(ctx, body) {
+			refusal = fmt.Errorf("%w; add its price to the book, and make the invoice again", guess)
 			return nil
 		}
 		warnings := x.reviewAdjustments(ctx, body, inv)

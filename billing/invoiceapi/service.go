@@ -160,7 +160,18 @@ func (s *service) IssueInvoice(ctx context.Context, req *cretov1.InvoiceRequest)
 	if err != nil || r.GetAlreadyIssued() || r.GetNothingToBill() {
 		return r, toStatus(err)
 	}
-	body, err := invoicing.IssueRequest{Invoice: inv, Series: req.GetOptions().GetSeries(), LeaveUnpriced: req.GetOptions().GetLeaveUnpriced()}.Body()
+	issuing := invoicing.IssueRequest{Invoice: inv, Series: req.GetOptions().GetSeries(), LeaveUnpriced: req.GetOptions().GetLeaveUnpriced()}
+	issuing.Quantities = func(meter, units string) string {
+		_ = s.withSession(ctx, req.GetTenant(), nil, func(x *session) error { // a failure leaves the units as they are
+			if _, hash, err := invoicing.Inputs(inv); err == nil {
+				book, _ := x.book(hash)
+				units = invoicing.Connected(x.client).Quantities(ctx, inv, book)(meter, units)
+			}
+			return nil
+		})
+		return units
+	}
+	body, err := issuing.Body()
 	if err != nil {
 		return nil, toStatus(err)
 	}

@@ -47,9 +47,12 @@ func (r *run) issue(ctx context.Context, outcomes []*Outcome) error {
 	options := r.request.GetOptions()
 	for i, o := range drafts {
 		progress(uint64(i), uint64(len(drafts)))
-		body, err := invoicing.IssueRequest{Invoice: o.invoice, Series: options.GetSeries(), LeaveUnpriced: options.GetLeaveUnpriced()}.Body()
+		body, err := invoicing.IssueRequest{
+			Invoice: o.invoice, Series: options.GetSeries(), LeaveUnpriced: options.GetLeaveUnpriced(), Quantities: r.Service.Quantities(ctx, o.invoice, r.Book),
+		}.Body()
 		if err != nil {
 			o.fail(err)
+			o.Warnings = slices.DeleteFunc(o.Warnings, func(w *invoicing.Error) bool { return w.Error() == err.Error() })
 			continue
 		}
 		packed, err := r.keep(ctx, o, body.Book)

@@ -121,6 +121,9 @@ func (s *Service) Finish(ctx context.Context, req *DraftRequest, draft *invoice.
 		if err := s.noteRestores(ctx, req.Log.Header(), inv); err != nil {
 			return nil, err
 		}
+		if err := s.omitCosts(ctx, inv); err != nil {
+			return nil, err
+		}
 	}
 	if err := req.TaxHook.Apply(ctx, inv, req.Book); err != nil {
 		return nil, err
@@ -130,6 +133,7 @@ func (s *Service) Finish(ctx context.Context, req *DraftRequest, draft *invoice.
 	if err := s.warnLaterUse(ctx, req, inv); err != nil {
 		return nil, err
 	}
+	quantities := s.Quantities(ctx, inv, req.Book)
 	for _, u := range inv.Unpriced {
 		why := "no charge in the price book matches it"
 		if name := u.NotRecorded(); name != "" {
@@ -138,13 +142,13 @@ func (s *Service) Finish(ctx context.Context, req *DraftRequest, draft *invoice.
 		if strings.HasPrefix(u.Units, "-") {
 			why = "it reverses usage from an earlier period and belongs on that customer's invoice as an adjustment"
 		}
-		s.warn(Notice, "not in the total: %s: %s", u, why)
+		s.warn(Notice, "not in the total: %s: %s", quantities.unpriced(u), why)
 	}
 	for _, item := range inv.Items {
 		if price.IsEstimate(item.Charge) {
 			s.warn(EstimatedPrice, "%s of %s cost %s %s at a model family's fallback price, so the invoice cannot be issued", item.Units, item.Meter, invoice.Short(item.Amount), inv.Currency)
-		} else if item.Events > 0 && len(req.Book.Ceilings(item.Charge)) > 0 {
-			s.warn(Ceiling, "%s of %s matched no specific charge and cost %s %s at the ceiling price %q", item.Units, item.Meter, invoice.Short(item.Amount), inv.Currency, item.Charge)
+		} else if guess := guessedPrice(item, quantities); guess != nil {
+			s.warn(guess.Code, "%w", guess.Err)
 		}
 	}
 	return inv, nil

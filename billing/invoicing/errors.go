@@ -38,6 +38,8 @@ const (
 	NoDocument                         // an issued invoice's document is not stored
 	EstimatedPrice                     // some usage has only a family's fallback price
 	ArchiveLoss                        // the archive has lost events that the invoice depends on
+	Ceiling                            // some usage has only a generated ceiling as its price
+	UnknownTax                         // the rates of the customer's last invoice cannot be read
 )
 
 // Codes used only for warnings.
@@ -49,7 +51,6 @@ const (
 	UncheckedAdjustment                   // the earlier invoice is needed to compute an adjustment
 	ExcessAdjustment                      // an adjustment is larger than the invoice
 	SettledFund                           // an adjustment affects a term that is already settled
-	Ceiling                               // some usage was priced at a ceiling charge
 	MissingGlyph                          // no font has a character of the PDF
 	WrongIncluded                         // the subscription's periods give other included units
 	UncheckedIncluded                     // they may, depending on the usage before the invoice
@@ -68,7 +69,7 @@ var codeNames = map[Code]string{
 	Notice: "notice", NoPayer: "no_payer", BookNotInForce: "book_not_in_force", AlreadyCredited: "already_credited",
 	UncheckedAdjustment: "unchecked_adjustment", ExcessAdjustment: "excess_adjustment", SettledFund: "settled_fund", Ceiling: "ceiling",
 	MissingGlyph: "missing_glyph", WrongIncluded: "wrong_included_units", UncheckedIncluded: "unchecked_included_units",
-	UnsettledChange: "unsettled_change", ArchiveLoss: "archive_loss", WrongAdjustment: "wrong_adjustment",
+	UnsettledChange: "unsettled_change", ArchiveLoss: "archive_loss", WrongAdjustment: "wrong_adjustment", UnknownTax: "unknown_tax",
 }
 
 // Error is a violated invoicing rule or a warning. Failed calls and proofs keep their own types.

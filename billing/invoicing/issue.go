@@ -3,6 +3,7 @@ package invoicing
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -30,6 +31,8 @@ type IssueRequest struct {
 	Series  string // prefix of the number; empty for the default
 	// LeaveUnpriced allows usage without a price. No later invoice will bill that usage.
 	LeaveUnpriced bool
+	// Quantities formats the usage in errors. It can be nil.
+	Quantities Quantities
 }
 
 // Validate runs the checks of Issue that need no connection.
@@ -44,10 +47,10 @@ func (r IssueRequest) Body() (*kind.InvoiceBody, error) {
 	if d.Preview {
 		return nil, newError(IsPreview, "cannot issue a preview: its period had not ended when it was made")
 	}
-	if usage := UnpricedUsage(r.Invoice); usage != "" && !r.LeaveUnpriced {
+	if usage := r.unpricedUsage(); usage != "" {
 		return nil, newError(Unpriced, "some usage has no price, and no later invoice would bill it: %s", usage)
 	}
-	if err := checkNoEstimate(r.Invoice); err != nil {
+	if err := CheckNoGuess(r.Invoice, r.Quantities); err != nil {
 		return nil, err
 	}
 	body, err := issueBody(r.Invoice)
@@ -84,28 +87,58 @@ func SetIssued(inv *invoice.Invoice, record *cretov1.Invoice) {
 	inv.Details.Number, inv.Details.Issued = record.GetNumber(), issueDate(record.GetIssuedNs())
 }
 
-// checkNoEstimate refuses to bill usage at a family's fallback price, which is deliberately too high.
-func checkNoEstimate(inv *invoice.Invoice) error {
+// CheckNoGuess refuses to bill usage at a price that nobody has chosen, and that is deliberately too
+// high: a family's fallback price, or a generated ceiling. q can be nil.
+func CheckNoGuess(inv *invoice.Invoice, q Quantities) error {
 	for _, item := range inv.Items {
-		if price.IsEstimate(item.Charge) {
-			return newError(EstimatedPrice, "item %q is for a model that the price book does not list, and an invoice cannot bill an estimate", item.Charge)
+		if err := guessedPrice(item, q); err != nil {
+			return err
 		}
 	}
 	return nil
+}
+
+// guessedPrice returns why an item cannot be billed, or nil.
+func guessedPrice(item invoice.Item, q Quantities) *Error {
+	switch {
+	case price.IsEstimate(item.Charge):
+		return newError(EstimatedPrice, "item %q is for a model that the price book does not list, and an invoice cannot bill an estimate", item.Charge)
+	case item.Charge != price.GeneratedCeilingID(item.Meter) || item.Events == 0:
+		return nil
+	}
+	usage := q.format(item.Meter, item.Units) + " of " + item.Meter
+	var parts []string
+	for _, s := range item.Steps {
+		if s.Part != "" && !slices.Contains(parts, s.Part) {
+			parts = append(parts, s.Part)
+		}
+	}
+	if len(parts) > 0 {
+		usage += " (" + summarize(parts) + ")"
+	}
+	return newError(Ceiling, "the price book does not list %s, and an invoice cannot bill the generated ceiling %q", usage, item.Charge)
 }
 
 // maxNamed is how many kinds of unpriced usage are named one by one: a book may know none of thousands of models.
 const maxNamed = 20
 
 // UnpricedUsage summarizes the billable usage that has no price. It returns "" if there is none.
-func UnpricedUsage(inv *invoice.Invoice) string {
+func UnpricedUsage(inv *invoice.Invoice, q Quantities) string {
 	var list []string
 	for _, u := range inv.Unpriced {
 		if u.Owed() {
-			list = append(list, u.String())
+			list = append(list, q.unpriced(u))
 		}
 	}
 	return summarize(list)
+}
+
+// unpricedUsage returns the usage without a price that stops the invoice.
+func (r IssueRequest) unpricedUsage() string {
+	if r.LeaveUnpriced {
+		return ""
+	}
+	return UnpricedUsage(r.Invoice, r.Quantities)
 }
 
 // summarize joins the first maxNamed items and counts the rest.

@@ -59,7 +59,7 @@ func (s *Service) Rerate(ctx context.Context, req RerateRequest) (*Correction, e
 	if err != nil {
 		return nil, err
 	}
-	if err := checkNoEstimate(rerated); err != nil {
+	if err := CheckNoGuess(rerated, s.Quantities(ctx, rerated, req.Book)); err != nil {
 		return nil, err
 	}
 	changes, err := invoice.Changes(given, rerated)

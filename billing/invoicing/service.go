@@ -58,6 +58,11 @@ type Service struct{ cfg Config }
 // New returns a Service.
 func New(cfg Config) *Service { return &Service{cfg} }
 
+// Connected returns a Service that uses one client and reports no warnings.
+func Connected(cl Client) *Service {
+	return New(Config{Call: func(ctx context.Context, fn func(context.Context, Client) error) error { return fn(ctx, cl) }})
+}
+
 func (s *Service) offline() bool { return s.cfg.Call == nil }
 
 func (s *Service) call(ctx context.Context, fn func(context.Context, Client) error) error {

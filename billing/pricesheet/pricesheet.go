@@ -243,6 +243,6 @@ func namesUnit(written, unit string) bool {
 func (s *sheet) addCeilings() {
 	for _, meter := range slices.Sorted(maps.Keys(s.ceilings)) {
 		c := s.ceilings[meter]
-		s.Charges = append(s.Charges, price.Charge{ID: "any other " + meter, Meter: meter, Unit: c.Unit, Ceiling: true, Tiers: c.Tiers})
+		s.Charges = append(s.Charges, price.Charge{ID: price.GeneratedCeilingID(meter), Meter: meter, Unit: c.Unit, Ceiling: true, Tiers: c.Tiers})
 	}
 }

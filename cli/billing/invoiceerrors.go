@@ -65,7 +65,7 @@ var invoiceHints = map[invoicing.Code][]string{
 	invoicing.IsPreview:          {"bill a period that has ended: pass --period to `creto invoice run`, or --to or --log to `creto invoice make`"},
 	invoicing.NoSalt:             {"run `creto invoice make` again"},
 	invoicing.Unpriced: {
-		"add a matching charge, or one with ceiling: true, to the book; publish and approve it; then compute the invoice again",
+		"add a matching charge to the book; publish and approve it; then compute the invoice again",
 		"or pass --leave-unpriced to issue the invoice without this usage; " + rerateHint,
 	},
 	invoicing.AmountMismatch:      {"ask the issuer for the original invoice and its evidence, or its log and price book"},
@@ -77,7 +77,8 @@ var invoiceHints = map[invoicing.Code][]string{
 	invoicing.NoBook:              {"`creto price books` lists the books; `creto price publish` and `creto price approve` activate one; --book chooses one"},
 	invoicing.NeedsHistory:        {"let the cluster compute it: use `creto invoice run`, `creto invoice make --customer` without --log, or `creto usage cost`"},
 	invoicing.NoDocument:          {"pass the invoice's file to `creto invoice download`"},
-	invoicing.Ceiling:             {"if that is not intended, add a charge for it to the price book"},
+	invoicing.Ceiling:             {"add its price with `creto price add-model NAME --effective TIME`, backdated to before its first use, or give the ceiling an ID of your own to bill it; then compute the invoice again"},
+	invoicing.UnknownTax:          {"pass --tax NAME=PERCENT, or --tax none"},
 	invoicing.EstimatedPrice:      {"add the real price with `creto price add-model NAME --from LIST --effective TIME`, backdated to before the model's first call; then compute the invoice again"},
 	invoicing.MissingGlyph:        {strings.TrimPrefix(fontHint, "hint: ")},
 	invoicing.NoPayer:             {"find it with `creto customer unassigned` and `creto customer payer`"},

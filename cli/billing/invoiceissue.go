@@ -111,11 +111,11 @@ that allows invoice.issue on the root account.`,
 			if err != nil {
 				return err
 			}
-			req := invoicing.IssueRequest{Invoice: inv, Series: series, LeaveUnpriced: leave}
+			req := invoicing.IssueRequest{Invoice: inv, Series: series, LeaveUnpriced: leave, Quantities: newInvoicing(env).Quantities(c.Context(), inv, nil)}
 			if err := req.Validate(); err != nil {
 				return invoiceError(err)
 			}
-			if usage := invoicing.UnpricedUsage(inv); usage != "" {
+			if usage := invoicing.UnpricedUsage(inv, req.Quantities); usage != "" {
 				env.Infof("warning: usage without a price is not billed: %s", usage)
 				env.Infof("  hint: %s", rerateHint)
 			}

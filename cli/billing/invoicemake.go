@@ -89,7 +89,7 @@ of the customer's plan or the only active one.`,
 // registerTerms adds the flags that make and run share.
 func (o *makeOptions) registerTerms(c *cobra.Command) {
 	f := c.Flags()
-	f.StringArrayVar(&o.taxes, "tax", nil, "tax as NAME=PERCENT, such as VAT=19 (repeatable)")
+	f.StringArrayVar(&o.taxes, "tax", nil, "tax as NAME=PERCENT, such as VAT=19, or none (repeatable; default: as on the customer's last invoice)")
 	f.StringVar(&o.taxHook, "tax-hook", "", "`program` that reads the invoice as JSON and prints the taxes to add: "+taxExample)
 	f.BoolVar(&o.leaveReversed, "leave-reversed", false, "continue without an adjustment for reversed usage from an earlier period")
 	f.BoolVar(&o.leaveLost, "leave-lost", false, "bill a customer without the events that the archive has lost, and say so on the invoice")
@@ -97,6 +97,9 @@ func (o *makeOptions) registerTerms(c *cobra.Command) {
 	f.StringVar(&o.details.Due, "due", "", "due date")
 	f.StringVar(&o.details.Note, "note", "", "note to print on the invoice")
 }
+
+// keepsTaxes reports whether each invoice gets the rates of its customer's last one.
+func (o *makeOptions) keepsTaxes() bool { return len(o.taxes) == 0 && o.taxHook == "" }
 
 // onCluster reports whether the cluster can compute the invoice.
 func (o *makeOptions) onCluster() bool { return o.customer != "" && o.log == "" && len(o.adjust) == 0 }
@@ -194,6 +197,8 @@ func (o *makeOptions) request(ctx context.Context, env *cmdenv.Env) (req invoici
 			}
 			return taxes, nil
 		}
+	} else if o.keepsTaxes() {
+		req.TaxHook = newInvoicing(env).LastTaxes()
 	}
 	return req, nil
 }

@@ -57,6 +57,8 @@ three files in --out: the document (.json), a PDF, and the evidence that "creto 
 A problem with one customer does not stop the others. Fix it, then run the command again. That also
 resumes an interrupted run: no invoice is issued twice, and missing files are restored.
 
+Without --tax or --tax-hook, each customer keeps the tax rates of their last invoice.
+
 With --issue, the tenant's authority signs, unless --as names a human with the billing role or a
 service whose delegation allows invoice.issue on the root account.
 
@@ -115,6 +117,9 @@ func runInvoices(ctx context.Context, env *cmdenv.Env, o *runOptions) error {
 	var outcomes []*invoicerun.Outcome
 	err = env.CallUnbounded(ctx, func(ctx context.Context, cl *creto.Client) (err error) {
 		defer endStage()
+		if cfg.Service = invoicing.Connected(cl); o.keepsTaxes() { // without a connection for each customer
+			cfg.TaxHook = cfg.Service.LastTaxes()
+		}
 		if cfg.Conn = cl; o.issue {
 			if cfg.Signer, err = runSigner(ctx, env, cl, month); err != nil {
 				return err

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"os/exec"
+	"slices"
 	"strings"
 	"time"
 
@@ -26,12 +27,15 @@ const (
 )
 
 func parseTaxes(list []string) ([]price.Tax, error) {
+	if slices.Equal(list, []string{"none"}) {
+		return nil, nil
+	}
 	var out []price.Tax
 	for _, t := range list {
 		name, percent, ok := strings.Cut(t, "=")
 		d, err := price.Parse(percent)
 		if !ok || name == "" || err != nil || d.Sign() < 0 {
-			return nil, exit.UsageError(fmt.Errorf("--tax %q is not NAME=PERCENT", t))
+			return nil, exit.UsageError(fmt.Errorf("--tax %q is not NAME=PERCENT, or a single none", t))
 		}
 		out = append(out, price.Tax{Name: name, Percent: d})
 	}

@@ -17,6 +17,10 @@ func (b *Book) Ceilings(ids ...string) []string {
 	return out
 }
 
+// GeneratedCeilingID is the ID of the ceiling that an import adds for a meter. Nobody has chosen its
+// price, so budgets count it and invoices do not bill it.
+func GeneratedCeilingID(meter string) string { return "any other " + meter }
+
 // AddTableCeilings gives each meter of the model table a ceiling at its highest price. The ceiling
 // is grouped by model, so an invoice names the models that it was applied to.
 func (b *Book) AddTableCeilings() {
@@ -31,7 +35,7 @@ func (b *Book) AddTableCeilings() {
 		// A ceiling of zero would make unknown models free. Without one they are unpriced.
 		if p := highest[meter]; !p.IsZero() {
 			ceilings = append(ceilings, Charge{
-				ID: "any other " + meter, Meter: meter, GroupBy: []string{dimModel}, Ceiling: true, Tiers: []Tier{{Price: &p}},
+				ID: GeneratedCeilingID(meter), Meter: meter, GroupBy: []string{dimModel}, Ceiling: true, Tiers: []Tier{{Price: &p}},
 			})
 		}
 	}

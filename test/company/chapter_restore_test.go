@@ -206,7 +206,7 @@ func TestLostBilling(t *testing.T) {
 	}
 	from := time.Now().UTC().Format(time.RFC3339Nano)
 	draft := func(customer, book string, more ...string) string {
-		return c.admin.creto(t, append([]string{"invoice", "make", "--customer", customer, "--book", book, "--from", from, "--one-period"}, more...)...)
+		return c.admin.creto(t, append([]string{"invoice", "make", "--customer", customer, "--book", book, "--from", from, "--one-period", "--tax", "none"}, more...)...)
 	}
 	issue := func(file string) string {
 		draft("Initech", "scans", "--to", time.Now().UTC().Format(time.RFC3339Nano), "--out", file)

@@ -41,10 +41,12 @@ var Breaks = []Break{
 	script(unpricedCost, "cost.txt", "exec creto usage cost --by-chain --agent", "exit 9 creto usage cost --by-chain --agent"),
 	script(unpricedCost, "cost.txt", "exec creto usage cost -o json", "exit 9 creto usage cost -o json"),
 	script(reportedMoney, "cost.txt", "grep '0.066132", "grep '0.206132"),
+	script(lastTaxes, "monthend.txt", "--issue --customer Acme --out out", "--issue --customer Acme --tax none --out out"),
 	script(unpricedCost, "invoice.txt", "exec creto usage cost --book prices.yaml", "exit 9 creto usage cost --book prices.yaml"),
 	script(unpricedCost, "cost_rollups.txt", "1000\nexec creto usage cost", "1000\nexit 9 creto usage cost"),
 	script(unpricedCost, "cost_rollups.txt", "bot\nexec creto usage cost", "bot\nexit 9 creto usage cost"),
 	script(unpricedCost, "reverse.txt", "exec creto usage cost", "exit 9 creto usage cost"),
+	script(lastTaxes, "wallet.txt", "--discount partner=50%", "--tax none --discount partner=50%"),
 	script(unpricedCost, "invoice.txt", "exec creto usage cost --book defined.yaml", "exit 9 creto usage cost --book defined.yaml"),
 	{Changelog: reportedGone, Test: "TestPythonAPI", Report: "creto.models.Cost.__init__(ceiling_meters): Positional parameter was moved"},
 	{Changelog: reportedGone, Test: "TestPythonAPI", Report: "creto.models.Cost.__init__(currency): Positional parameter was moved"},
@@ -333,6 +335,8 @@ const (
 	unpricedCost  = "`usage cost` and `usage statement` if usage of models or of your own meters has no price."
 	reportedMoney = "Cost reports and statements include reported and settled money,"
 	reportedGone  = "`Cost.reported` is gone"
+	lastTaxes     = "keep the tax rates of the customer's last invoice"
+
 	newTenants   = "New tenants are strict"
 	createFlags  = "`tenant create` has no `--strict` or `--member-default`"
 	setStrict    = "`tenant set --strict` also makes `member` the default role, and cannot be turned off"

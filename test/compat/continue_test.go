@@ -389,7 +389,7 @@ func (u *user) continueBilling() {
 	u.run("usage add calls=30 --external-subscription sub_1")
 	u.run("ledger export --payloads $THIS_MONTH --out next.creto-complete")
 	// The first invoice took the fee, the included calls and 12 of the wallet's 20 EUR.
-	u.expect("invoice make --customer $CUSTOMER --interim --out next.json"+inputs, "total", "22.00")
+	u.expect("invoice make --customer $CUSTOMER --interim --tax none --out next.json"+inputs, "total", "22.00")
 	u.expect("invoice issue next.json", "number", "INV-000002")
 	u.expect("invoice verify next.json"+inputs, "state", "issued")
 }

@@ -234,7 +234,9 @@ func TestReports(t *testing.T) {
 		v := newViewer(t, d, "dev-owner")
 		v.get("invoices", 200, "INV-000001", "Acme", "30.89 USD")
 		v.get("invoices?state=paid", 200, "No matching invoices")
-		v.get("invoices/INV-000001", 200, "input tokens", "25.96", "VAT 19%", "30.89", "0.45 EUR reported directly")
+		if page := v.get("invoices/INV-000001", 200, "input tokens", "25.96", "VAT 19%", "30.89"); strings.Contains(page, "0.45 EUR") {
+			t.Error("the invoice lists the seller's own cost")
+		}
 		issued, err := os.ReadFile(filepath.Join(d.dir, "INV-000001.pdf"))
 		check(t, err)
 		if v.get("invoices/INV-000001/pdf", 200) != string(issued) {

@@ -25,7 +25,7 @@ creto invoice collect INV-000001 --as clerk
 stripe_api "/v1/customers/$CUSTOMER" -d 'invoice_settings[default_payment_method]=pm_card_authenticationRequired'
 creto usage add llm_tokens_input=500 --account Acme --as clerk
 creto dev clock advance next-month
-creto invoice run --period last --issue --out collected --as clerk
+creto invoice run --period last --issue --tax none --out collected --as clerk
 creto stripe unlink Acme --payments-only --as clerk
 creto invoice run --period last --issue --collect --out collected --as clerk 2>unlinked.txt && exit 1
 grep "1 of 1 invoices are issued but unpaid" unlinked.txt
