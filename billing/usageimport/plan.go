@@ -43,7 +43,7 @@ type Options struct {
 // Plan is a checked file.
 type Plan struct {
 	Events     int // in the file
-	Duplicates int // imported before, or repeated in the file
+	Duplicates int // imported before, received live, or repeated in the file
 	Skipped    int // by Options.Before and Options.SkipUnknown
 	// Uncounted is how many events no meter counts. They are not imported, so that their IDs stay
 	// free for a corrected file or meter.
@@ -75,6 +75,8 @@ type record struct {
 	stored  []byte // the addendum, if the body omits properties
 	done    bool   // not to be sent
 	counted bool   // by at least one meter
+
+	sourceless bool // a row without a source, which a live CloudEvent always has
 }
 
 // Prepare reads and checks a file of Lago events, CloudEvents or CSV rows. Errors call it name.
@@ -93,6 +95,9 @@ func Prepare(ctx context.Context, c *Cluster, name string, r io.Reader, o Option
 	if err := c.eachImport(ctx, b.compare); err != nil {
 		return nil, err
 	}
+	if err := b.skipLive(ctx, c); err != nil {
+		return nil, err
+	}
 	plan := b.finish()
 	if err := b.coverage.check(name); err != nil && plan.New() > 0 && !o.AllowMissing {
 		return nil, err
@@ -109,13 +114,15 @@ type builder struct {
 	coverage *coverage
 	byKey    map[nhi.Digest]*record
 	warnings map[string][]int // lines by text
+
+	quantities map[string]bool // that any event has
 }
 
 func newBuilder(name string, cfg ingest.Config, o Options, now int64) *builder {
 	mapper := ingest.NewMapper(cfg)
 	return &builder{
 		Plan: Plan{name: name}, options: o, now: now, sources: cfg.Sources, mapper: mapper, coverage: newCoverage(mapper),
-		byKey: make(map[nhi.Digest]*record), warnings: make(map[string][]int),
+		byKey: make(map[nhi.Digest]*record), warnings: make(map[string][]int), quantities: make(map[string]bool),
 	}
 }
 
@@ -160,9 +167,10 @@ func (b *builder) add(line int, e *ingest.Event) error {
 		return err
 	}
 	for _, q := range usage.Quantities {
-		body.Quantities[q.Meter] = q.N
+		body.Quantities[q.Meter], b.quantities[q.Meter] = q.N, true
 	}
 	r := &record{line: line, time: e.Time, subject: subject{e.SubjectSort(), e.Subject}, counted: len(counting) > 0 || len(b.sources[e.Type]) == 0}
+	r.sourceless = e.Format == ingest.CloudEvents && e.Source == ""
 	if r.body, err = body.Encode(); err != nil {
 		return err
 	}

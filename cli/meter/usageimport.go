@@ -52,10 +52,10 @@ are properties. "-" reads stdin. Define meters and customers first. A subject is
 a customer's external ID, a team's name, or an account's path such as /sales/bot, in that order.
 --skip-unknown accepts only the first two.
 
-The whole file is checked before anything is recorded. Events that were imported before are
-skipped, so you can run the command again after an interruption. Events that no meter counts are
-reported as uncounted and are not imported. A file is refused if none of its events has a
-dimension or the amount of a meter that reads them, unless you pass --allow-missing.
+The whole file is checked before anything is recorded. Events that were imported before or received
+live are skipped as duplicates, so you can run the command again after an interruption. Events that no
+meter counts are reported as uncounted and are not imported. A file is refused if none of its events
+has a dimension or the amount of a meter that reads them, unless you pass --allow-missing.
 
 Sign as the tenant authority or a tenant admin (--as), or use a delegation that allows
 usage.import on the root account.`,
@@ -65,7 +65,7 @@ usage.import on the root account.`,
 	}
 	f := c.Flags()
 	f.BoolVar(&o.dryRun, "dry-run", false, "check the file and show what would be imported")
-	f.StringVar(&o.before, "before", "", "skip events at or after this time, such as when senders switched to Creto")
+	f.StringVar(&o.before, "before", "", "skip events at or after this time")
 	f.BoolVar(&o.SkipUnknown, "skip-unknown", false, "skip events whose subject is not an account or a customer's external ID")
 	f.BoolVar(&o.AllowMissing, "allow-missing", false, "import the file although no event has a dimension or the amount of a meter")
 	cmdenv.TableFlags(c, &o.Format)

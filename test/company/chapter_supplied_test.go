@@ -113,7 +113,7 @@ func suppliedData(t *testing.T, c *company) {
 	// A retry counts once, also after the declarations have changed.
 	admin.change(t, "meter define prints --unit print --kind print --aggregation count --group-by site --group-by email")
 	s.agent.post(t, "/v1/tenants/-/usage", retried).want(t, http.StatusOK, "STATE_DUPLICATE")
-	wantText(t, admin.creto(t, "usage", "import", "history.json", "-o", "json"), `"duplicates": 1`)
+	wantText(t, admin.creto(t, "usage", "import", "history.json", "-o", "json"), `"duplicates": 2`)
 
 	admin.creto(t, "ledger", "export", "--payloads", "--from", start, "--out", "supplied.creto-complete")
 	log := readFile(t, admin.path("supplied.creto-complete"))
@@ -189,11 +189,15 @@ func (s *printShop) spendThroughSidecar(t *testing.T) int {
 }
 
 func (s *printShop) importHistory(t *testing.T) {
-	s.admin.write(t, "history.json", string(marshal(t, object{
-		"specversion": "1.0", "source": "old-shop", "id": "1", "type": "print", "subject": "cus_9",
-		"time": time.Now().AddDate(0, -2, 0).Format(time.RFC3339), "data": s.properties("an import"),
-	})))
-	s.admin.change(t, "usage import history.json")
+	event := func(source, id string, data any) object {
+		return object{
+			"specversion": "1.0", "source": source, "id": id, "type": "print", "subject": "cus_9",
+			"time": time.Now().AddDate(0, -2, 0).Format(time.RFC3339), "data": data,
+		}
+	}
+	// The second event was received live.
+	s.admin.write(t, "history.json", string(marshal(t, []object{event("old-shop", "1", s.properties("an import")), event("shop", "CloudEvents", object{})})))
+	find(t, s.admin.change(t, "usage import history.json"), `(?s)imported +1\n.*duplicates +1\b`)
 }
 
 // requestApprovals asks about refunds, without any option.
