@@ -92,11 +92,13 @@ func (r *reader) mayReadWork(run *sandbox.Info) bool {
 // ReadRunWork returns a part of a run's saved work.
 func (s *Service) ReadRunWork(ctx context.Context, req *cretov1.ReadRunWorkRequest) (*cretov1.ReadRunWorkResponse, error) {
 	var key *workstore.Key
+	var hasEnded bool
 	err := s.read(ctx, req.GetTenant(), func(r *reader) (err error) {
 		run, ok := sandbox.Get(r.View, req.GetClaim())
 		if !ok || !isRun(run) || !r.mayReadWork(run) {
 			return status.Errorf(codes.PermissionDenied, "run %d does not exist, or you are neither its owner nor the starter of its CI job", req.GetClaim())
 		}
+		hasEnded = run.State.Done()
 		key, err = WorkKey(r.State, run.Claim)
 		return err
 	})
@@ -104,9 +106,11 @@ func (s *Service) ReadRunWork(ctx context.Context, req *cretov1.ReadRunWorkReque
 		return nil, err
 	}
 	resp, err := s.Work.Read(ctx, key, req.GetSequence(), req.GetPart())
-	if errors.Is(err, workstore.ErrNoWork) {
+	if errors.Is(err, workstore.ErrNoWork) && !hasEnded {
+		return nil, status.Errorf(codes.NotFound, "run %d has no saved work yet; try again when `creto sandbox show %[1]d` says that it has ended", req.GetClaim())
+	} else if errors.Is(err, workstore.ErrNoWork) {
 		return nil, status.Errorf(codes.NotFound,
-			"run %d has no saved work: it has changed nothing yet, the git host has all of its work, or a week has passed", req.GetClaim())
+			"run %d has no saved work: the git host has all of it, its node was lost before the first save, or a week has passed", req.GetClaim())
 	}
 	return resp, err
 }

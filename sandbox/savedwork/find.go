@@ -57,14 +57,11 @@ func (s *saver) findTips(ctx context.Context, r *repository, nth int) (inner []*
 	}
 	worktrees, err := s.worktrees(ctx, r.dir)
 	for i, dir := range worktrees {
-		name := "uncommitted"
+		var suffix string
 		if i > 0 {
-			name += fmt.Sprint("-worktree-", i)
+			suffix = fmt.Sprint("-worktree-", i)
 		}
-		commit, nested, failure := s.snapshot(ctx, r, dir)
-		if commit != "" {
-			r.tips[name] = commit
-		}
+		nested, failure := s.snapshot(ctx, r, dir, suffix)
 		linked, unlisted := s.submodules(ctx, dir)
 		err = errors.Join(err, failure, unlisted)
 		inner = slices.Concat(inner, linked, slices.DeleteFunc(nested, func(r *repository) bool { return slices.Contains(worktrees, r.dir) }))
@@ -86,14 +83,14 @@ func (s *saver) worktrees(ctx context.Context, dir string) (dirs []string, _ err
 	return dirs, err
 }
 
-// snapshot commits the changes in a checkout without touching it. It returns "" if there are none, and
-// also the untracked repositories there.
-func (s *saver) snapshot(ctx context.Context, r *repository, dir string) (commit string, nested []*repository, _ error) {
+// snapshot adds the changes in a checkout to the tips, without touching it. It returns the untracked
+// repositories there.
+func (s *saver) snapshot(ctx context.Context, r *repository, dir, suffix string) (nested []*repository, _ error) {
 	status, err := s.git(ctx, Command{Dir: dir}, "status", "--porcelain=v2", "--branch", "-z", "--untracked-files=all", "--no-renames", "--ignore-submodules=all")
 	// How many fields come before the path, for each type of entry.
 	fields := map[byte]int{'?': 1, '1': 8, 'u': 10}
 	var head string
-	var paths []string
+	var paths, staged []string
 	for _, entry := range splitAtNUL(status) {
 		n := fields[entry[0]]
 		switch parts := strings.SplitN(entry, " ", n+1); {
@@ -105,7 +102,15 @@ func (s *saver) snapshot(ctx context.Context, r *repository, dir string) (commit
 		case entry[0] == '?' && dir == s.Dir && s.uploads[parts[n]]:
 		default:
 			paths = append(paths, parts[n])
+			if isOnlyInIndex := entry[0] == '1' && !strings.Contains(parts[1], ".") && parts[1][0] != 'D'; isOnlyInIndex {
+				staged = append(staged, fmt.Sprintf("%s %s\t%s", parts[4], parts[7], parts[n])) // its mode and ID there
+			}
 		}
+	}
+	if err == nil {
+		var hidden []string
+		hidden, err = s.hiddenFiles(ctx, dir)
+		paths = append(paths, hidden...)
 	}
 	if err == nil && dir == s.Dir && s.uploads != nil {
 		var changed string
@@ -116,19 +121,41 @@ func (s *saver) snapshot(ctx context.Context, r *repository, dir string) (commit
 	for _, name := range paths {
 		sizes[name] = s.size(ctx, path.Join(dir, name))
 	}
-	if paths = s.fitting(dir, sizes); len(paths) == 0 {
-		return "", nested, err
+	commit := func(name string, entries []string, flags ...string) error {
+		id, err := s.commitFiles(ctx, Command{Dir: dir, Env: r.env}, head, entries, flags)
+		if id != "" {
+			r.tips[name+suffix] = id
+		}
+		return err
 	}
-	commit, failure := s.commitFiles(ctx, Command{Dir: dir, Env: r.env}, head, paths)
-	if failure != nil { // as on a full disk
+	s.report(commit("staged", staged, "-z", "--index-info"))
+	paths = s.fitting(dir, sizes)
+	if commit("uncommitted", paths, "--remove", "-z", "--stdin") != nil { // as on a full disk
 		s.planCopies(dir, paths, sizes)
 	}
-	return commit, nested, err
+	return nested, err
 }
 
-// commitFiles returns a commit on top of head, with some paths as they are in a checkout. The same
-// files give the same commit.
-func (s *saver) commitFiles(ctx context.Context, in Command, head string, paths []string) (commit string, _ error) {
+// hiddenFiles returns the files whose changes git status skips, because of assume-unchanged or skip-worktree.
+func (s *saver) hiddenFiles(ctx context.Context, dir string) (paths []string, _ error) {
+	list, err := s.git(ctx, Command{Dir: dir}, "ls-files", "-v", "-z")
+	// A sparse checkout sets skip-worktree on its missing files, and git clears it for those that exist.
+	sparse, _ := s.git(ctx, Command{Dir: dir}, "config", "--type=bool", "--default=false", "core.sparseCheckout")
+	for _, entry := range splitAtNUL(list) {
+		tag, name, _ := strings.Cut(entry, " ")
+		if tag == "h" || strings.EqualFold(tag, "s") && sparse != "true" {
+			paths = append(paths, name)
+		}
+	}
+	return paths, err
+}
+
+// commitFiles returns a commit on top of head, with the entries that git update-index reads with some
+// flags. The same files give the same commit, and files without a change give "".
+func (s *saver) commitFiles(ctx context.Context, in Command, head string, entries, flags []string) (commit string, _ error) {
+	if len(entries) == 0 {
+		return "", nil
+	}
 	env := map[string]string{"GIT_INDEX_FILE": path.Join(s.temporary, rand.Text())}
 	for _, role := range []string{"GIT_AUTHOR_", "GIT_COMMITTER_"} {
 		env[role+"NAME"], env[role+"EMAIL"], env[role+"DATE"] = "Creto agent", "agent@creto.invalid", fmt.Sprintf("@%d +0000", s.started.Unix())
@@ -142,15 +169,20 @@ func (s *saver) commitFiles(ctx context.Context, in Command, head string, paths 
 			return "", err
 		}
 	}
-	update := Command{Dir: in.Dir, Env: env, Stdin: joinWithNUL(paths)}
-	if _, err := s.git(ctx, update, "update-index", "--add", "--remove", "--replace", "-z", "--stdin"); err != nil {
+	update := Command{Dir: in.Dir, Env: env, Stdin: joinWithNUL(entries)}
+	if _, err := s.git(ctx, update, append([]string{"update-index", "--add", "--replace"}, flags...)...); err != nil {
 		return "", err
 	}
 	tree, err := s.git(ctx, in, "write-tree")
-	if err == nil {
-		commit, err = s.git(ctx, in, append(args, tree)...)
+	if err != nil {
+		return "", err
 	}
-	return commit, err
+	if head != "" {
+		if before, _ := s.git(ctx, in, "rev-parse", head+"^{tree}"); before == tree {
+			return "", nil
+		}
+	}
+	return s.git(ctx, in, append(args, tree)...)
 }
 
 // submodules returns those of a checkout that have a repository.

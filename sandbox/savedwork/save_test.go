@@ -91,6 +91,17 @@ func TestSaveLeavesTheRepositoryAlone(t *testing.T) {
 	r.want("git -C host ls-tree --name-only run/uncommitted out.log", "")
 }
 
+func TestChangesThatTheFilesOrTheStatusHide(t *testing.T) {
+	r := start(t, clone)
+	r.sh("cd work; git update-index --assume-unchanged status; git update-index --skip-worktree .gitignore")
+	if r.save(); r.Saves != 0 {
+		t.Fatal("unchanged files were saved")
+	}
+	r.sh("cd work; echo assumed >status; echo skipped >.gitignore; for f in gone edited; do echo $f >$f; git add $f; done; rm gone; echo later >edited")
+	r.save()
+	r.want(restore+"git show run/uncommitted:status run/uncommitted:.gitignore run/uncommitted:edited run/staged:gone run/staged:edited", "assumed\nskipped\nlater\ngone\nedited")
+}
+
 func TestOnlyChangesAreUploaded(t *testing.T) {
 	for name, setup := range map[string]string{"repository": clone + "echo key >uploaded", "directory": "mkdir work; echo key >work/uploaded"} {
 		t.Run(name, func(t *testing.T) {
