@@ -150,6 +150,10 @@ func (s *Session) authorizePush(ctx context.Context, q question) (*toolcheck.Exe
 	} else if err != nil {
 		s.pushDone(q, nil, cmp.Or(ctx.Err(), err))
 	}
+	reasons := q.push.arguments.Findings // for which it needs a person, whatever policy says
+	if !q.push.arguments.RunRepository {
+		reasons = append([]string{"it goes to another repository than that of --repo"}, reasons...)
+	}
 	switch {
 	case toolcheck.IsPending(err):
 		advice = cmp.Or(advice, "Nothing was pushed. Push the same commits again to continue this request.")
@@ -161,10 +165,10 @@ func (s *Session) authorizePush(ctx context.Context, q question) (*toolcheck.Exe
 	case e.Edited != nil:
 		s.reportPush(q, e, true)
 		return nil, deny(rulePush, "nothing was pushed, because an approver asks for another push: %s", e.Edited)
-	case len(q.push.arguments.Findings) > 0 && !e.Approved:
+	case len(reasons) > 0 && !e.Approved:
 		s.pushDone(q, nil, errNoApprover)
 		_ = s.hooks.Actions.Report(context.WithoutCancel(s.ctx), e, false) // otherwise its outcome becomes unknown
-		return nil, deny(rulePush, "nothing was pushed: %s\n%v", strings.Join(q.push.arguments.Findings, "; "), errNoApprover)
+		return nil, deny(rulePush, "nothing was pushed: %s\n%v", strings.Join(reasons, "; "), errNoApprover)
 	}
 	return e, nil
 }

@@ -233,7 +233,11 @@ func TestNoBranchOfAnotherRepositoryIsTheRunsOwn(t *testing.T) {
 	f := newGitFixture(t, true)
 	other := f.host.Create("acme/public.git", nil)
 	f.clone("").sh(commit+"git push "+other+" HEAD:refs/heads/agent/copy", false, "(needs approval)")
-	f.ledger.want(t, "pending")
+	f.ledger.mu.Lock()
+	f.ledger.allowsPushes = true
+	f.ledger.mu.Unlock()
+	f.sh(commit+"git push "+other+" HEAD:refs/heads/agent/copy", false, "another repository than that of --repo", "no policy asks for one")
+	f.ledger.want(t, "pending failed")
 }
 
 // A findingWatcher finds something in every push.
@@ -321,6 +325,8 @@ func TestPushOutcomes(t *testing.T) {
 	c, zero := f.open(permitAll).client(false), strings.Repeat("0", 40)
 	push := func(url, to string, status int, part string) {
 		t.Helper()
+		f.repository.Store(nil)
+		f.SetRepository("https://" + url[:strings.LastIndex(url, "/")])
 		line := zero + " " + to + " refs/heads/agent/a\x00report-status"
 		f.do(c, fmt.Sprintf("POST https://%s %04x%s0000", url, len(line)+4, line), status, part, "Content-Type", "application/x-git-receive-pack-request")
 	}
@@ -331,7 +337,6 @@ func TestPushOutcomes(t *testing.T) {
 	push("api.test/403/git-receive-pack", one, 403, "")
 	push("down.test/git-receive-pack", one, 502, "cannot connect")
 	ledger.allowsPushes = false
-	f.SetRepository("https://api.test/200")
 	push("api.test/200/git-receive-pack", zero, 403, "Nothing was pushed")
 	push("api.test/200/other", one, 403, "cannot check this push")
 	for _, path := range []string{"git-receive-pack/", "GIT-Receive-Pack", "git-receive-pack;a", "git%252Dreceive-pack", "git-receive-pack.json", "?service=git-receive-pack"} {
