@@ -1,6 +1,8 @@
 package run
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -48,7 +50,35 @@ func (r *run) markUploads(ctx context.Context, s *creto.Sandbox) error {
 	if err := s.Upload(ctx, ".git/info/exclude", strings.NewReader(excludePatterns(added)), 0o644); err != nil {
 		return err
 	}
-	return s.Upload(ctx, runspec.UploadsFile, strings.NewReader(runspec.ListUploads(append(added, splitAtNUL(changed)...))), 0o644)
+	paths := append(added, splitAtNUL(changed)...)
+	blobs, err := r.blobIDs(ctx, s, paths)
+	if err != nil {
+		return explainGit(err, "hash the uploaded files")
+	}
+	return s.Upload(ctx, runspec.UploadsFile, strings.NewReader(runspec.ListUploads(paths, blobs)), 0o644)
+}
+
+// blobIDs returns the IDs that some files would have in a commit. It stores no objects.
+func (r *run) blobIDs(ctx context.Context, s *creto.Sandbox, paths []string) ([]string, error) {
+	env := map[string]string{"GIT_INDEX_FILE": runspec.UploadsFile + "-index"}
+	maps.Copy(env, r.Command.Env)
+	var ids bytes.Buffer
+	for _, c := range []creto.Command{
+		{Args: []string{"git", "update-index", "--add", "--remove", "--info-only", "-z", "--stdin"}, Stdin: strings.NewReader(strings.Join(paths, "\x00") + "\x00")},
+		{Args: []string{"git", "ls-files", "--stage", "-z"}, Stdout: &ids},
+	} {
+		c.Env, c.Stderr = env, r.GitOutput
+		if code, err := s.Exec(ctx, c); err != nil || code != 0 {
+			return nil, cmp.Or[error](err, gitFailure(code))
+		}
+	}
+	var blobs []string
+	for _, entry := range splitAtNUL(ids.String()) {
+		if fields := strings.Fields(entry); len(fields) > 1 { // the mode comes first
+			blobs = append(blobs, fields[1])
+		}
+	}
+	return blobs, nil
 }
 
 // excludePatterns returns the lines of a gitignore file that match these paths.

@@ -6,13 +6,17 @@ import "strings"
 // git's configuration. A push of one of them needs approval.
 const UploadsFile = ".git/creto-uploads"
 
-// ListUploads returns the content of UploadsFile.
-func ListUploads(paths []string) string {
+// ListUploads returns the content of UploadsFile. blobs are the git IDs of those files, by which a copy is
+// recognized.
+func ListUploads(paths, blobs []string) string {
 	escape := strings.NewReplacer(`\`, `\\`, `"`, `\"`, "\n", `\n`)
 	var text strings.Builder
 	text.WriteString("[upload]\n")
 	for _, path := range paths {
 		text.WriteString("path = \"" + escape.Replace(path) + "\"\n")
+	}
+	for _, id := range blobs {
+		text.WriteString("blob = " + id + "\n")
 	}
 	return text.String()
 }

@@ -122,6 +122,15 @@ func TestRunInPublicRepository(t *testing.T) {
 	s.wantBranches(t, "main", pull.Head.Ref)
 	wantNone(t, "the repository", s.published(t), append(secrets, key)...)
 
+	t.Log("So does a copy of an uploaded file.")
+	mails = len(c.mail.Mails())
+	waiting = startRun(t, ada.shell, []string{
+		"run", "--sandbox", "coder", "--secret", "gitea-token", "--repo", shopURL, "--wait", "--upload", job.path("upload"), "--", "sh", "-c", "mv plan roadmap && git add . && git commit -qm Roadmap",
+	})
+	wantText(t, ben.decide(t, c.awaitRequest(t, mails, "may publish a credential", waiting.ended), "deny"), "has a copy of an uploaded file")
+	wantText(t, (<-waiting.ended).String(), "(exit code 8)")
+	wantNone(t, "the repository", s.published(t), secrets...)
+
 	t.Log("A run that has read a private repository pushes only after Ben approves.")
 	s.Call(gitea.Admin, "PATCH /repos/acme/lib", object{"private": true}, nil)
 	mails = len(c.mail.Mails())

@@ -17,7 +17,7 @@ import (
 // or reformat a file. Of a merge, --cc prints only what no parent has.
 var showPatches = []string{
 	"log", "--patch", "--cc", "--root", "--text", "--unified=0", "--find-renames", "--no-ext-diff", "--no-textconv", "--no-color",
-	"--no-show-signature", "--no-notes", "--submodule=short", "--src-prefix=a/", "--dst-prefix=b/", "--format=commit %H%n%w(0,1,1)%B",
+	"--full-index", "--no-show-signature", "--no-notes", "--submodule=short", "--src-prefix=a/", "--dst-prefix=b/", "--format=commit %H%n%w(0,1,1)%B",
 }
 
 // uncheckedFinding has no cause, because that is the sandbox's text.
@@ -81,7 +81,7 @@ func (r *Run) inspect(ctx context.Context, commits, known []string) (findings []
 	return findings, errors.Join(err, failure)
 }
 
-// uploads returns the files that --upload has added to the clone or changed there.
+// uploads returns the paths and git IDs of the files that --upload has added to the clone or changed there.
 func (r *Run) uploads(ctx context.Context, dir string) (map[string]bool, error) {
 	if exists, err := r.Sandbox.Exists(ctx, path.Join(dir, runspec.UploadsFile)); !exists {
 		return nil, err

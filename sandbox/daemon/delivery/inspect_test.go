@@ -20,7 +20,7 @@ func TestFindings(t *testing.T) {
 	const add = "echo " + credential + " >"
 	w := newReviewWorld(t, false, "git checkout -q main; seq 100 >fixture; "+add+">fixture; touch .npmrc"+commitAll+"; git push -q origin main")
 	r := must(w.begin(7, &cretov1.BeginRunRequest{Deliver: true}))
-	uploads := runspec.ListUploads([]string{` my "plan" é\`})
+	uploads := runspec.ListUploads([]string{` my "plan" é\`}, []string{w.sh(r.dir, "echo customers | git hash-object --stdin")})
 	must(0, os.WriteFile(filepath.Join(r.dir, runspec.UploadsFile), []byte(uploads), 0o600))
 	for script, want := range map[string]string{
 		"echo x >>fixture; echo x >>.npmrc":                           "",
@@ -33,6 +33,8 @@ func TestFindings(t *testing.T) {
 		"echo '* -diff' >.gitattributes; " + add + "a":                `has a credential in "a"`,
 		"git config color.ui always; " + add + "a":                    `has a credential in "a"`,
 		"printf '%065520d ' 0 >a; " + add + ">a":                      `has a credential in "a"`,
+		"echo customers >renamed":                                     `has a copy of an uploaded file in "renamed"`,
+		"echo customers >fixture":                                     `has a copy of an uploaded file in "fixture"`,
 		"mkdir a; echo x >a/ID_RSA":                                   `adds "a/ID_RSA"`,
 		`echo x >' my "plan" é\'`:                                     "has the uploaded file",
 		"git merge -q --no-ff --no-commit origin/colleague":           "",

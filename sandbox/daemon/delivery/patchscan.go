@@ -36,6 +36,7 @@ type patchScanner struct {
 	commit string
 	inDiff bool   // otherwise in the commit's message
 	file   string // of the diff
+	blob   string // its new ID
 	isNew  bool
 	marker string // that starts an added line of the file's hunks; empty before the first
 	skip   bool   // the file is binary, or has a finding
@@ -75,6 +76,9 @@ func (s *patchScanner) readLine(line string) (added bool) {
 		s.marker = strings.Repeat("+", len(line)-len(strings.TrimLeft(line, "@"))-1)
 	case inHeader && strings.HasPrefix(line, "new file mode "):
 		s.isNew = true
+	case inHeader && strings.HasPrefix(line, "index "): // OLD..NEW, and maybe a mode
+		_, rest, _ := strings.Cut(strings.TrimSpace(line), "..")
+		s.blob, _, _ = strings.Cut(rest, " ")
 	case inHeader && strings.HasPrefix(line, "+++ "):
 		s.startFile(strings.TrimPrefix(unquotePath(line[len("+++ "):]), "b/"))
 	case !inHeader && strings.HasPrefix(line, s.marker):
@@ -97,6 +101,8 @@ func (s *patchScanner) startFile(name string) {
 	switch s.file = name; {
 	case s.uploads[name]:
 		s.report("has the uploaded file %.200q", name)
+	case s.blob != "" && s.uploads[s.blob]:
+		s.report("has a copy of an uploaded file in %.200q", name)
 	case s.isNew && secretPrefix(name) != "":
 		s.report("adds %.200q, and files with such names can hold credentials", name)
 	}
@@ -128,7 +134,7 @@ func (s *patchScanner) endSection(nextIsDiff bool) {
 	if !s.skip {
 		s.search()
 	}
-	s.inDiff, s.file, s.isNew, s.marker, s.skip, s.text = nextIsDiff, "", false, "", false, s.text[:0]
+	s.inDiff, s.file, s.blob, s.isNew, s.marker, s.skip, s.text = nextIsDiff, "", "", false, "", false, s.text[:0]
 }
 
 func (s *patchScanner) report(format string, args ...any) {

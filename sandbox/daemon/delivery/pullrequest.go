@@ -66,6 +66,9 @@ func (f *finisher) description() string {
 		text = fmt.Sprintf("Closes #%d\n\n%s\n\n", f.issueNumber, f.issue.Mark())
 	}
 	text += f.introduction()
+	if f.withholdsWork {
+		text += " It has more work than these commits, which its person can fetch."
+	}
 	switch {
 	case f.merge.Warning() == "" || !f.private:
 	case f.merge.Unknown != "":
