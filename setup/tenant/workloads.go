@@ -72,6 +72,9 @@ func (t *workloadPlanner) planWorkloads(ctx context.Context) (items []*planItem,
 			if err != nil {
 				return nil, fmt.Errorf("read the %s: %w", item.name, err)
 			}
+			if isRenewed := len(renewal.steps) > 0; p.problem != "" && !isRenewed {
+				t.blocked = append(t.blocked, t.File.ErrorAt(key, "%s", p.problem))
+			}
 			items = append(items, renewal)
 		}
 	}
@@ -120,8 +123,9 @@ type workloadPlan struct {
 	item    *planItem
 	binding *cretov1.WorkloadBinding // that the cluster has; can be nil
 	rights  agents.Delegation
-	creates bool // the item registers a new agent
-	waits   bool // for an active owner
+	creates bool   // the item registers a new agent
+	waits   bool   // for an active owner
+	problem string // why an unchanged binding cannot be used
 }
 
 // planWorkload edits a workload that has changed. It replaces an agent that setup did not create,
@@ -163,9 +167,7 @@ func (t *workloadPlanner) planWorkload(ctx context.Context, key string, team spe
 	unchanged := item.file == last.File || owner.handedOver && withoutOwner(item.file) == withoutOwner(last.File)
 	switch {
 	case binding != nil && unchanged && !owner.outdated && item.cluster == last.Cluster && !last.Started:
-		if binding.GetProblem() != "" {
-			t.blocked = append(t.blocked, t.File.ErrorAt(key, "%s", binding.GetProblem()))
-		}
+		p.problem = binding.GetProblem()
 		item.steps = nil
 	case owner.inactive:
 		t.blocked = append(t.blocked, t.File.ErrorAt(key, "its owner %s is suspended or revoked, so its team, scope and claims are not applied; "+
