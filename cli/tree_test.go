@@ -198,7 +198,7 @@ func TestStoppedCluster(t *testing.T) {
 		"quota request " + id + "/tokens/month +1 --for 4h --reason x", "event forward --kafka 127.0.0.1:1 --topic x --cursor c",
 		"cluster ca status", "usage add tokens=1", "usage query", "usage watch", "quota watch", "cluster join --join-token-file token --dir new-node --addr " + r.GRPC[0] + " --ca " + r.CA,
 	}
-	for _, line := range []string{"create --template x", "exec 1 true", "shell 1", "ls 1", "ps 1", "attach 1 p", "signal 1 p", "upload 1 token", "download 1 x", "extend 1 1m"} {
+	for _, line := range []string{"create --template x", "exec 1 true", "shell 1", "ls 1", "ps 1", "attach 1 p", "signal 1 p", "upload 1 token", "download 1 x", "extend 1 1m", "fetch 1"} {
 		asks = append(asks, "sandbox "+line+" --token-file agent-token")
 	}
 	asks = append(asks, updateCommands(t)...)
