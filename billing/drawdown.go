@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter"
 	"github.com/creto-systems/creto/meter/kind"
@@ -34,7 +35,7 @@ func (h Billing) drawDown(v ledger.View, b *kind.InvoiceBody, number string, at 
 		if !ok {
 			return noZone()
 		}
-		if problem := f.move(d, b, f.Body.Renewals(loc, f.Settled.Until, b.To)); problem != "" {
+		if problem := f.move(d, b, f.Body.Renewals(loc, f.Settled.Until, b.To), v.Active()); problem != "" {
 			return meter.Refuse(verify.OutcomeConflict, "wallet or contract "+d.Fund.String()+": the invoice "+problem)
 		}
 		f.Settled.Invoice, changed = number, append(changed, f)
@@ -44,7 +45,7 @@ func (h Billing) drawDown(v ledger.View, b *kind.InvoiceBody, number string, at 
 
 // move applies a drawdown, or says why the fund's terms rule it out. What usage costs is not known here; that credit comes only from where the
 // terms say, and is spent once, is.
-func (f *Fund) move(d kind.Drawdown, b *kind.InvoiceBody, renewals []int64) (problem string) {
+func (f *Fund) move(d kind.Drawdown, b *kind.InvoiceBody, renewals []int64, active uint32) (problem string) {
 	in, out := f.Balance+d.Added+d.Returned, d.Drawn+d.Expired
 	if out > in {
 		return "takes more than there is"
@@ -57,6 +58,8 @@ func (f *Fund) move(d kind.Drawdown, b *kind.InvoiceBody, renewals []int64) (pro
 	if f.Body.Rollover != 0 { // what earlier terms have drawn might have rolled over
 		returnable = drawn
 	}
+	// A restated term can have rolled over less. That credit is drawn, and the running term has not spent it.
+	spendsAll := sameTerm && (f.Body.Rollover == 0 || active < level.Restatements)
 	switch {
 	case d.Added != uint64(len(renewals))*f.Body.Amount && !toppedUp:
 		return "adds other credit than renewals or a top-up bring"
@@ -66,7 +69,7 @@ func (f *Fund) move(d kind.Drawdown, b *kind.InvoiceBody, renewals []int64) (pro
 		return "draws on it outside its time"
 	case sameTerm && d.Expired > 0, ends && left > 0:
 		return "lets credit expire that lasts, or last that expires"
-	case d.Spent > min(spent, returnable-d.Returned), sameTerm && d.Spent+d.Returned < spent, !sameTerm && d.Spent > d.Drawn:
+	case d.Spent > min(spent, returnable-d.Returned), spendsAll && d.Spent+d.Returned < spent, !sameTerm && d.Spent > d.Drawn:
 		return "miscounts what the term has spent"
 	}
 	f.Balance, f.Unbilled = left, 0

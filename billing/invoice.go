@@ -81,6 +81,30 @@ func BilledFor(v ledger.View, customer nhi.ID, from, to int64) (number string, o
 	return number, ok
 }
 
+// eachBilled calls fn with each invoice of a customer that is not void, the earliest period first.
+func eachBilled(v ledger.View, customer nhi.ID, fn func(number string, row *Invoice)) {
+	var numbers []string
+	v.Scan(TableBilled, customer[:], nil, false, func(key, value []byte) bool {
+		numbers = append(numbers, rows.Decode[Billed](TableBilled, key, value).Number)
+		return true
+	})
+	for _, number := range numbers {
+		if row, _, ok := invoices.At(v, []byte(number), versions.Latest); ok {
+			fn(number, row)
+		}
+	}
+}
+
+// IssuedSince returns an invoice of a customer that was issued at or after an index, and is not void.
+func IssuedSince(v ledger.View, customer nhi.ID, index uint64) (found string, ok bool) {
+	eachBilled(v, customer, func(number string, row *Invoice) {
+		if row.Issued >= index {
+			found, ok = number, true
+		}
+	})
+	return found, ok
+}
+
 func (h Billing) issue(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.Decision {
 	b, err := kind.DecodeInvoiceBody(ev.Body)
 	if err != nil {

@@ -52,9 +52,15 @@ func PayerFor(v ledger.View, s Source, end uint64) (who customer.Tenure, free Tr
 	if who.Customer.IsZero() {
 		return who, free
 	}
-	if who.Subscription.IsZero() { // one that came later in the period may have started, with its trial, before
-		if t := look(end); t.Customer == who.Customer {
-			who.Subscription = t.Subscription
+	if who.Subscription.IsZero() { // the next one may have started, with its trial, before it was created
+		account := s.Account
+		if s.External != (nhi.Digest{}) {
+			account = who.Account
+		}
+		for t, n := customer.AccountTenure(v, account, versions.Latest), 0; t.Since > last && n < maxTenures; t, n = customer.AccountTenure(v, account, t.Since-1), n+1 {
+			if t.Customer == who.Customer && !t.Subscription.IsZero() {
+				who.Subscription = t.Subscription
+			}
 		}
 	}
 	if t, _, known := customer.InForce(v, who.Subscription, versions.Latest, Forever); known && t.TrialEnd != 0 {

@@ -14,7 +14,8 @@ import (
 var ErrNotItsFiles = errors.New("the invoice was not computed from this log and price book")
 
 // Adjustment says what a line gives back of an earlier invoice, because usage on that one was taken back after its period,
-// or what it settles because a subscription change has altered that invoice's included units.
+// or what it settles because a subscription change has altered that invoice's included units. Only
+// invoices of release 0.8 and earlier have adjustments. Later ones have a Restatement instead.
 type Adjustment struct {
 	SHA256   string    `json:"sha256"`           // of the earlier invoice
 	To       time.Time `json:"to"`               // its end
@@ -57,14 +58,6 @@ type Return struct {
 
 // reaches says whether a return is for a fund, and the fund still in the term in which the earlier invoice left it.
 func (a *Adjustment) reaches(r Return, f *Fund) bool { return r.Fund == f.ID && !f.Renewed.After(a.To) }
-
-// Lapsed returns what reaches none of an invoice's funds, because an invoice in between has settled the term. Whether it would have been used there,
-// expired or been trued up, only that one could say.
-func (a *Adjustment) Lapsed(funds []Fund) []Return {
-	return slices.DeleteFunc(slices.Clone(a.Funds), func(r Return) bool {
-		return slices.ContainsFunc(funds, func(f Fund) bool { return a.reaches(r, &f) })
-	})
-}
 
 // Line is Adjust with the allowances of a. Reversing their earlier use leaves more units for the
 // invoice. It ignores the fields that it computes: SHA256, To, Funds and Meters. Pass the result to

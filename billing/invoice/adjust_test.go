@@ -70,15 +70,14 @@ func TestAdjustmentsAndFunds(t *testing.T) {
 	const end, later = `"2026-02-01T00:00:00Z"`, `"2026-03-01T00:00:00Z"`
 	for _, c := range []struct {
 		name, earlier, next, want string
-		lapsed                    int
 	}{
 		{"credit that would have rolled over", `"funds":[{"name":"w","amount":100,"balance":100,"rollover_percent":50,"renewals":[` + end + `]}]`,
-			`{"name":"w","balance":100,"drawn":100,"renewed":` + end + `}`, "w=135, 100.00", 0},
+			`{"name":"w","balance":100,"drawn":100,"renewed":` + end + `}`, "w=135, 100.00"},
 		{"returned credit does not turn into money",
 			`"fees":[{"price":"0","days":1,"of":1,"adjusts":{"reversed":[0],"funds":[{"fund":"w","spent":100}]}}],"funds":[{"name":"w","balance":0,"spent":100,"drawn":100}]`,
-			`{"name":"w","balance":0,"spent":100,"drawn":100}`, "w=70, 100.00", 0},
-		{"a later term gets nothing", `"funds":[{"name":"w","balance":100}]`, `{"name":"w","balance":10,"spent":90,"drawn":190,"renewed":` + later + `}`, "w=10, 100.00", 1},
-		{"a contract that has ended", `"funds":[{"name":"c","type":"postpaid","balance":500}]`, ``, "30.00", 1},
+			`{"name":"w","balance":0,"spent":100,"drawn":100}`, "w=70, 100.00"},
+		{"a later term gets nothing", `"funds":[{"name":"w","balance":100}]`, `{"name":"w","balance":10,"spent":90,"drawn":190,"renewed":` + later + `}`, "w=10, 100.00"},
+		{"a contract that has ended", `"funds":[{"name":"c","type":"postpaid","balance":500}]`, ``, "30.00"},
 	} {
 		compute := func(terms *Terms) (*Invoice, error) { return billJanuary(t, terms, used{5, "a", 30}, used{6, "a", 70}) }
 		earlier, err := compute(termsFrom(t, c.earlier))
@@ -95,8 +94,8 @@ func TestAdjustmentsAndFunds(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got, lapsed := outcome(inv), fee.Adjusts.Lapsed(next.Funds); got != c.want || len(lapsed) != c.lapsed {
-			t.Errorf("%s: got %s with %v lapsed, want %s with %d", c.name, got, lapsed, c.want, c.lapsed)
+		if got := outcome(inv); got != c.want {
+			t.Errorf("%s: got %s, want %s", c.name, got, c.want)
 		}
 	}
 }

@@ -454,6 +454,9 @@ func (d *Draft) Finish(p Period, taxes []price.Tax) (*Invoice, error) {
 	if net, err = d.adjust(inv.Terms, net); err != nil {
 		return nil, err
 	}
+	if net, err = d.addRestated(inv, net); err != nil {
+		return nil, err
+	}
 	inv.Net = b.Text(net)
 	return inv, inv.Tax(b, taxes)
 }

@@ -30,7 +30,7 @@ type Invoice struct {
 	Terms    *Terms            `json:"terms,omitempty"`  // of one customer; without them, everything that was used is billed
 	Items    []Item            `json:"items"`
 	Unpriced []Unknown         `json:"unpriced,omitempty"`
-	Lines    []Line            `json:"lines,omitempty"`    // of discounts and funds
+	Lines    []Line            `json:"lines,omitempty"`    // of discounts, funds and restatements
 	Balances []Balance         `json:"balances,omitempty"` // of the funds in the terms
 	Net      string            `json:"net"`
 	Taxes    []Tax             `json:"taxes,omitempty"`

@@ -11,11 +11,11 @@ func Month(at time.Time) (from, to time.Time) {
 // a month, there or in UTC. That of an interim invoice may end sooner.
 func OneMonth(from, to time.Time, interim bool) bool {
 	_, end := Month(from)
-	return !to.After(end) || to.Equal(monthLater(from)) || to.Equal(monthLater(from.UTC())) || interim && to.Before(monthLater(from))
+	return !to.After(end) || to.Equal(MonthLater(from)) || to.Equal(MonthLater(from.UTC())) || interim && to.Before(MonthLater(from))
 }
 
-// monthLater is the same day of the next month, or its last.
-func monthLater(at time.Time) time.Time {
+// MonthLater is the same day of the next month, or its last.
+func MonthLater(at time.Time) time.Time {
 	next := at.AddDate(0, 1, 0)
 	if next.Day() != at.Day() {
 		return next.AddDate(0, 0, -next.Day())

@@ -26,7 +26,7 @@ func (x Discount) Of(b *price.Book, net price.Decimal) price.Decimal {
 	return price.Min(net, b.Round(net.Mul(x.Percent).Quo(price.Int(100)).Add(x.Amount)))
 }
 
-// Line is what a discount or a fund adds to fees and usage, before taxes.
+// Line is what a discount, a fund or a restatement adds to fees and usage, before taxes.
 type Line struct {
 	Kind   string `json:"kind"`
 	Name   string `json:"name"`
@@ -44,7 +44,12 @@ const (
 )
 
 // Title is what people read.
-func (l Line) Title() string { return l.Name + ": " + l.Kind }
+func (l Line) Title() string {
+	if l.Kind == LineRestated {
+		return l.Name
+	}
+	return l.Name + ": " + l.Kind
+}
 
 // settle applies a customer's discounts and funds to what fees and usage cost, and returns the net amount.
 func (d *Draft) settle(inv *Invoice, p Period, costs []spend, exact price.Decimal) (price.Decimal, error) {
@@ -74,7 +79,7 @@ func (d *Draft) settle(inv *Invoice, p Period, costs []spend, exact price.Decima
 	accounts := make([]*account, len(t.Funds))
 	for i := range t.Funds {
 		accounts[i] = open(&t.Funds[i])
-		if err := accounts[i].adjust(b, t.Fees, t.Funds); err != nil {
+		if err := cmp.Or(accounts[i].shift(ShiftOf(t.Shifts, t.Funds[i].ID)), accounts[i].adjust(b, t.Fees, t.Funds)); err != nil {
 			return net, err
 		}
 	}

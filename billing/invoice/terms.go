@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"encoding/hex"
 	"fmt"
+	"slices"
 	"strconv"
 	"time"
 
@@ -36,7 +37,14 @@ type Terms struct {
 	Opening *Opening `json:"opening,omitempty"`
 	// SellerCosts are the money meters that the usage reports and the book does not price. They are not sold.
 	SellerCosts []string `json:"seller_costs,omitempty"`
-	// Without are leaves that Adjust leaves out. No invoice has any.
+	// Known is the size of the log whose facts the invoice and its restatements count. Invoices of
+	// release 0.8 and earlier have none.
+	Known uint64 `json:"known,omitempty,string"`
+	// Reversed are leaves of the log that were taken back after it, or after the part that was billed before.
+	Reversed []uint64      `json:"reversed,omitempty"`
+	Restated []Restatement `json:"restated,omitempty"`
+	Shifts   []Shift       `json:"shifts,omitempty"`
+	// Without are further leaves to leave out. No invoice has any.
 	Without []uint64 `json:"-"`
 }
 
@@ -131,7 +139,8 @@ func (d *Draft) Bill(t *Terms) error {
 		}
 		d.paid[p] = append(d.paid[p], stretch{s.First, s.End, trial, account})
 	}
-	for _, index := range t.Without {
+	without := slices.Concat(t.Without, t.Reversed)
+	for _, index := range without {
 		d.Omit(index)
 	}
 	if err := d.cut(t.Funds); err != nil {
@@ -151,7 +160,7 @@ func (d *Draft) Bill(t *Terms) error {
 	if err := d.before.Define(d.defined); err != nil {
 		return err
 	}
-	return d.before.Bill(&Terms{Customer: t.Customer, Usage: t.Usage, Included: t.Billed.Included, Subscribed: t.Billed.Subscribed, Interim: t.Billed.Interim, Without: t.Without,
+	return d.before.Bill(&Terms{Customer: t.Customer, Usage: t.Usage, Included: t.Billed.Included, Subscribed: t.Billed.Subscribed, Interim: t.Billed.Interim, Without: without,
 		Allowances: t.Billed.Allowances, Opening: t.Opening.billedPart()})
 }
 

@@ -39,10 +39,49 @@ type allowances struct {
 	customer      nhi.ID
 	loc           *time.Location
 	subscriptions []nhi.ID
-	plans         pastSubscriptions  // has the versions of the subscriptions that count
+	plans         past               // has the versions of the subscriptions that count
 	issued        []*cretov1.Invoice // not void, latest first
 	reversedUntil int64
 	used          []invoice.Allowance // each allowance so far, with its Used
+
+	payers invoicing.Client // has the trials that count
+	// reassigned selects the origins whose usage counts as the invoices state it. It can be nil.
+	reassigned func(invoice.Origin) bool
+}
+
+// ofLog returns the allowances of the log [from, to), and of its part before until, with their earlier use.
+func (a *allowances) ofLog(ctx context.Context, from, until, to int64) (own, billed []invoice.Allowance, err error) {
+	if a.view.Active() < level.Allowances {
+		return nil, nil, nil
+	}
+	a.used = nil
+	if own, err = a.between(ctx, from, min(to, a.info.GetTimeNs()+1)); err == nil && until > from {
+		billed, err = a.between(ctx, from, until)
+	}
+	if err == nil && len(own)+len(billed) > 0 {
+		err = a.countUntil(ctx, from)
+	}
+	return a.withUse(own), a.withUse(billed), err
+}
+
+// usage returns those of some sources that the customer pays for. doc is the invoice of their time, or nil.
+func (a *allowances) usage(ctx context.Context, sources *invoice.Sources, doc *invoice.Invoice) ([]invoice.Source, error) {
+	list := []invoice.Source{}
+	asStated := func(o invoice.Origin) bool { return a.reassigned != nil && a.reassigned(o) }
+	err := invoicing.EachPayer(ctx, a.payers, a.tenant.ID, sources, func(o invoice.Origin, s invoice.Source, payer nhi.ID) {
+		if payer == a.customer && !asStated(o) {
+			list = append(list, s)
+		}
+	})
+	if doc == nil {
+		return list, err
+	}
+	for _, s := range doc.Terms.Usage {
+		if o, bad := s.Origin(); bad == nil && asStated(o) {
+			list = append(list, s)
+		}
+	}
+	return list, err
 }
 
 func (s *session) listAllowances(ctx context.Context, req *cretov1.ListAllowancesRequest, res *cretov1.ListAllowancesResponse) error {
@@ -61,7 +100,6 @@ func (s *session) listAllowances(ctx context.Context, req *cretov1.ListAllowance
 		}
 	}
 	if last >= 0 {
-		res.Invoiced = a.invoicedPeriod(a.issued[last])
 		if res.AdjustByPeriods, err = a.adjustsByPeriods(a.issued[last]); err != nil {
 			return err
 		}
@@ -113,7 +151,7 @@ func (s *session) newAllowances(ctx context.Context, who nhi.ID) (*allowances, e
 	if !ok {
 		return nil, problem(invoicing.UnknownName, "customer %s does not exist", who)
 	}
-	a := &allowances{session: s, customer: who, plans: pastSubscriptions{s.view, versions.Latest}}
+	a := &allowances{session: s, customer: who, plans: pastSubscriptions(s.view, versions.Latest), payers: s.client}
 	zone := cmp.Or(c.Zone, s.tenant.Zone)
 	if a.loc, ok = s.Meter.Location(s.view, zone); !ok {
 		return nil, problem(invoicing.Invalid, "the system log has no rules for time zone %s", zone)
@@ -149,17 +187,9 @@ func (a *allowances) newCounter(ctx context.Context, list []invoice.Allowance, f
 	for _, x := range list {
 		book.Charges = append(book.Charges, price.Charge{Meter: x.Meter})
 	}
-	var meters []aggregate.Meter
-	for names := range slices.Chunk(invoice.Meters(book), catalog.MaxNames) {
-		r, err := cretov1.NewCatalogServiceClient(a.client).ListDefinitions(ctx, &cretov1.ListDefinitionsRequest{
-			Tenant: a.tenant.ID[:], Names: names, FromTimeNs: from, ToTimeNs: to,
-		})
-		if err != nil {
-			return nil, err
-		}
-		for _, d := range r.GetDefinitions() {
-			meters = append(meters, catalog.DefinitionFrom(d))
-		}
+	meters, err := a.definitions(ctx, book, from, to)
+	if err != nil {
+		return nil, err
 	}
 	for i := range book.Charges { // without a unit, a draft refuses a meter whose scale has changed
 		if j := slices.IndexFunc(meters, func(m aggregate.Meter) bool { return m.Name == book.Charges[i].Meter }); j >= 0 {
@@ -168,6 +198,22 @@ func (a *allowances) newCounter(ctx context.Context, list []invoice.Allowance, f
 	}
 	draft := invoice.NewDraft(book)
 	return draft, draft.Define(meters)
+}
+
+// definitions returns what the tenant has defined a book's meters to be in [from, to).
+func (s *session) definitions(ctx context.Context, book *price.Book, from, to int64) (meters []aggregate.Meter, err error) {
+	for names := range slices.Chunk(invoice.Meters(book), catalog.MaxNames) {
+		r, err := cretov1.NewCatalogServiceClient(s.client).ListDefinitions(ctx, &cretov1.ListDefinitionsRequest{
+			Tenant: s.tenant.ID[:], Names: names, FromTimeNs: from, ToTimeNs: to,
+		})
+		if err != nil {
+			return nil, err
+		}
+		for _, d := range r.GetDefinitions() {
+			meters = append(meters, catalog.DefinitionFrom(d))
+		}
+	}
+	return meters, nil
 }
 
 // withUse sets what the time that was counted has used of each allowance.
@@ -423,11 +469,7 @@ func (a *allowances) cover(ctx context.Context, p part, list []invoice.Allowance
 	}
 	terms, sources := &invoice.Terms{Allowances: list}, span.newSources()
 	span.addSources(sources, span.origins[a.customer], draft.Concerns)
-	err = invoicing.EachPayer(ctx, a.client, a.tenant.ID, sources, func(_ invoice.Origin, s invoice.Source, payer nhi.ID) {
-		if payer == a.customer {
-			terms.Usage = append(terms.Usage, s)
-		}
-	})
+	terms.Usage, err = a.usage(ctx, sources, p.issued)
 	for _, name := range []string{kind.Reverse, ledger.KindVoid} {
 		err = cmp.Or(err, a.client.EachAccepted(ctx, a.tenant.ID, name, span.first, a.info.GetTreeSize(), func(leaf *verify.Leaf, _ []byte) error {
 			if target, ok := invoice.TakenBack(leaf); ok && leaf.Time < max(a.reversedUntil, p.to) && target >= span.first && target < span.end {

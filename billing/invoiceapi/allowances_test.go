@@ -1,8 +1,6 @@
 package invoiceapi
 
 import (
-	"fmt"
-	"strings"
 	"testing"
 	"time"
 
@@ -27,8 +25,12 @@ func (w *world) subscribeTo(who nhi.ID, name, plan string) {
 }
 
 func (w *world) finalize() {
-	order := w.Sign(w.SystemEvent(w.Admin, ledger.KindFinalize, &ledger.FinalizeBody{Level: level.Allowances}))
-	w.Apply(&ledger.Command{Type: ledger.CommandActivate, Active: level.Allowances, Order: order})
+	w.finalizeTo(level.Allowances)
+}
+
+func (w *world) finalizeTo(active uint32) {
+	order := w.Sign(w.SystemEvent(w.Admin, ledger.KindFinalize, &ledger.FinalizeBody{Level: active}))
+	w.Apply(&ledger.Command{Type: ledger.CommandActivate, Active: active, Order: order})
 }
 
 func wantIncluded(t *testing.T, inv *invoice.Invoice, want string) {
@@ -65,10 +67,9 @@ func TestPartlyInvoicedPeriodKeepsItsUnusedUnits(t *testing.T) {
 	}
 
 	w.do(kind.InvoiceVoid, kind.MoveBody{Number: january.Details.Number, Reason: "wrong address"})
-	again := must(w.service.PreviewInvoice(t.Context(), w.request(who, "2026-01")))(t)
-	if got, want := fmt.Sprint(again.GetWarnings()), "counted 55 included units of tokens as used, but after this invoice 25 are"; !strings.Contains(got, want) {
-		t.Errorf("got %s, want %q", got, want)
-	}
+	wantIncluded(t, w.issue(who, "2026-01"), "25")
+	w.goToDay(time.April, 2)
+	wantLines(t, w.issue(who, "2026-03"), "effect of other invoices on INV-000002: -1.25")
 }
 
 func TestAllowanceCoversTheDayOfAResume(t *testing.T) {

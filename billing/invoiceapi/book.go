@@ -1,6 +1,7 @@
 package invoiceapi
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -35,9 +36,39 @@ func (s *session) book(hash nhi.Digest) (*price.Book, error) {
 
 // activeBooks lists the books that were activated, whenever they apply.
 func (s *session) activeBooks(ctx context.Context) ([]*cretov1.PriceBook, error) {
+	if s.active != nil {
+		return s.active, nil
+	}
 	req := &cretov1.ListBooksRequest{Tenant: s.tenant.ID[:], PageSize: 1000}
 	list, err := paging.All(ctx, cretov1.NewBillingServiceClient(s.client).ListBooks, req, (*cretov1.ListBooksResponse).GetBooks)
-	return slices.DeleteFunc(list, func(b *cretov1.PriceBook) bool { return b.ActivatedIndex == nil }), err
+	s.active = slices.DeleteFunc(list, func(b *cretov1.PriceBook) bool { return b.ActivatedIndex == nil })
+	return s.active, err
+}
+
+// versionUntil returns the version of a book that is in force at the end of a period, or nil.
+func (s *session) versionUntil(id string, to int64) *cretov1.PriceBook {
+	if i := slices.IndexFunc(s.active, func(b *cretov1.PriceBook) bool { return b.GetId() == id && inForceUntil(b, to) }); i >= 0 {
+		return s.active[i]
+	}
+	return nil
+}
+
+func inForceUntil(b *cretov1.PriceBook, to int64) bool {
+	return b.GetEffectiveNs() < to && (b.UntilNs == nil || to <= b.GetUntilNs())
+}
+
+// lastBook returns the current version of the book of the customer's last invoice, or nil.
+func (b *batch) lastBook(ctx context.Context, j *job) (*cretov1.PriceBook, error) {
+	all, err := b.client.invoicesOf(ctx, j.customer.ID)
+	if err != nil || len(all) == 0 {
+		return nil, err
+	}
+	last := slices.MaxFunc(all, func(x, y *cretov1.Invoice) int { return cmp.Compare(x.GetIssuedIndex(), y.GetIssuedIndex()) })
+	book, _, ok := billing.LookupBook(b.view, nhi.Digest(last.GetBook()), versions.Latest)
+	if !ok {
+		return nil, nil
+	}
+	return b.versionUntil(book.ID, j.to), nil
 }
 
 // chooseBook returns the book that is in force at the end of a job's period: the one with the
@@ -46,7 +77,7 @@ func (s *session) activeBooks(ctx context.Context) ([]*cretov1.PriceBook, error)
 func (b *batch) chooseBook(ctx context.Context, j *job) (*cretov1.PriceBook, error) {
 	id := b.options.GetBookId()
 	if id == "" {
-		ids, err := b.planBooks(ctx, j)
+		ids, err := b.planBooks(ctx, j.customer.ID, j.from, j.to)
 		if err != nil {
 			return nil, err
 		}
@@ -58,8 +89,7 @@ func (b *batch) chooseBook(ctx context.Context, j *job) (*cretov1.PriceBook, err
 	var found []*cretov1.PriceBook
 	var ids []string
 	for _, book := range b.active {
-		inForce := book.GetEffectiveNs() < j.to && (book.UntilNs == nil || j.to <= book.GetUntilNs())
-		if inForce && (book.GetId() == id || id == "" && book.GetCurrency() == j.customer.Currency) {
+		if inForceUntil(book, j.to) && (book.GetId() == id || id == "" && book.GetCurrency() == j.customer.Currency) {
 			found, ids = append(found, book), append(ids, book.GetId())
 		}
 	}
@@ -78,27 +108,35 @@ func (b *batch) chooseBook(ctx context.Context, j *job) (*cretov1.PriceBook, err
 	return nil, problem(invoicing.NoBook, "no approved price book in %s is effective before %s", j.customer.Currency, formatTime(j.to))
 }
 
-// planBooks returns the IDs of the books that the customer's plans name in a job's period.
-func (b *batch) planBooks(ctx context.Context, j *job) ([]string, error) {
-	subscriptions, err := b.client.subscriptionsOf(ctx, j.customer.ID)
+// planBooks returns the IDs of the books that a customer's plans name in [from, to). Without a
+// running plan, it has those of the plans that ended last.
+func (s *session) planBooks(ctx context.Context, who nhi.ID, from, to int64) ([]string, error) {
+	subscriptions, err := s.client.subscriptionsOf(ctx, who)
 	if err != nil {
 		return nil, err
 	}
 	running, ended := make(map[string]bool), make(map[string]bool)
+	var last string
+	var lastEnd int64
 	for _, sub := range subscriptions {
 		id := nhi.ID(sub.GetId())
-		terms, _, ok := customer.InForce(b.view, id, versions.Latest, j.to-1)
-		if !ok || terms.Standing == customer.Canceled && terms.From <= j.from {
+		terms, _, ok := customer.InForce(s.view, id, versions.Latest, to-1)
+		if !ok {
 			continue
 		}
-		plan, _, ok := customer.LookupPlan(b.view, terms.Plan, terms.PlanLeaf)
+		plan, _, ok := customer.LookupPlan(s.view, terms.Plan, terms.PlanLeaf)
 		if !ok || plan.Book == (nhi.Digest{}) {
 			continue
 		}
-		book, _, ok := billing.LookupBook(b.view, plan.Book, versions.Latest)
+		book, _, ok := billing.LookupBook(s.view, plan.Book, versions.Latest)
 		switch {
+		case !ok && terms.Standing == customer.Canceled && terms.From <= from:
 		case !ok:
 			return nil, problem(invoicing.NoBook, "plan %s names price book %x, which has not been published", terms.Plan, plan.Book)
+		case terms.Standing == customer.Canceled && terms.From <= from:
+			if terms.From > lastEnd {
+				last, lastEnd = book.ID, terms.From
+			}
 		case terms.Standing == customer.Canceled:
 			ended[book.ID] = true
 		default:
@@ -107,6 +145,9 @@ func (b *batch) planBooks(ctx context.Context, j *job) ([]string, error) {
 	}
 	if len(running) == 0 {
 		running = ended
+	}
+	if len(running) == 0 && last != "" {
+		return []string{last}, nil
 	}
 	return slices.Sorted(maps.Keys(running)), nil
 }

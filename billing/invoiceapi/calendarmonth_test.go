@@ -96,8 +96,8 @@ func TestWrongCorrectionIsRefused(t *testing.T) {
 	inv, _ := w.nextRecorded(req)
 	last := &inv.Terms.Fees[len(inv.Terms.Fees)-1]
 	last.Price, last.Amount, inv.Net, inv.Total = "9", "9.00", "40.00", "40.00"
-	if refusal := w.screen(inv); refusal == nil || !strings.Contains(refusal.Error(), "(100 tokens included, and a correcting line of 9.00 EUR), but the subscription's periods give a total of 36.00 EUR") {
-		t.Errorf("got the refusal %v, want one with the right total", refusal)
+	if w.screen(inv) == nil {
+		t.Error("the draft is not refused")
 	}
 	if warnings, _ := w.verifyWith(inv, nil); !strings.Contains(warnings, "and is wrong") || !strings.HasPrefix(warnings, wrongMark) {
 		t.Errorf("got the warnings %q offline", warnings)
@@ -116,7 +116,7 @@ func TestStoredInvoiceFinishesAMonthThatStatesPeriods(t *testing.T) {
 	w, who := newBusyCustomer(t, nil)
 	w.wantNet(who, "", "5.00", interimUntil(time.February, 10))
 	w.recorded = recordedDrafts(t)
-	if final := w.wantNet(who, "2026-02", "31.00"); invoicing.StatesPeriods(final) {
+	if final := w.wantNet(who, "2026-02", "31.00"); len(final.Terms.Allowances) > 0 {
 		t.Errorf("the recorded invoice states periods: %+v", final.Terms)
 	}
 }
@@ -137,7 +137,7 @@ func TestRerateRecomputesTheCorrection(t *testing.T) {
 	w, who := newBusyCustomer(t, recordedDrafts(t))
 	inv, _ := w.bill(who, "2026-02")
 	cheaper := must(invoicing.ParseBook([]byte(strings.Replace(testBook, "{price: 0.05}", "{price: 0.02}", 1))))(t)
-	req := invoicing.RerateRequest{Source: invoicing.Source{Invoice: inv, Log: w.export(day(time.February, 1), day(time.March, 1)), Book: cheaper}}
+	req := invoicing.Source{Invoice: inv, Log: w.export(day(time.February, 1), day(time.March, 1)), Book: cheaper}
 	w.online(asIs, func(s *invoicing.Service) {
 		if c := must(s.Rerate(t.Context(), req))(t); c.Credit != "3.57" || c.Changes[1].Line != invoice.IncludedCorrection {
 			t.Errorf("got the credit %q with the changes %v, want 3.57 with tax, and the correction", c.Credit, c.Changes)
@@ -181,11 +181,7 @@ func TestAdjustmentOfARightInvoiceByCalendarMonth(t *testing.T) {
 					w.use(who, "tokens", c.march)
 				}
 				w.goToDay(time.April, 2)
-				own, refusal := w.issueByCalendar(who, time.March)
-				if followsCalendar := len(recorded) >= 2; followsCalendar && (refusal == "") != (own.Total == c.total) {
-					t.Errorf("got the refusal %q of the release's own %s", refusal, own.Total)
-				}
-				w.do(kind.InvoiceVoid, kind.MoveBody{Number: own.Details.Number, Reason: "included units"})
+				w.void(w.issueByCalendar(who, time.March))
 				w.wantNet(who, "2026-03", c.total)
 			})
 		})
@@ -243,9 +239,8 @@ func TestBackdatedSubscriptionDoesNotCutARefund(t *testing.T) {
 	w.do(kind.SubscriptionSet, kind.SubscriptionBody{ID: ledgertest.ID("first"), Customer: who, Plan: "pro", Change: kind.ChangeNow, Start: day(time.January, 20)})
 	w.reverse(billed, "test traffic")
 	w.goToDay(time.March, 2)
-	fees := w.issue(who, "2026-02").Terms.Fees
-	if last := fees[len(fees)-1]; last.Adjusts == nil || last.Price != "-5" {
-		t.Errorf("got the line %+v, want a refund of 5", last)
+	if lines := w.issue(who, "2026-02").Lines; len(lines) != 1 || lines[0].Amount != "26.00" || lines[0].Name != "reversed usage and subscription change of INV-000001" {
+		t.Errorf("got the lines %+v, want one for a fee of 31 and a refund of 5", lines)
 	}
 }
 

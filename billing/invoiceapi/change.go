@@ -1,7 +1,6 @@
 package invoiceapi
 
 import (
-	"context"
 	"encoding/binary"
 
 	"github.com/creto-systems/creto/billing"
@@ -13,44 +12,41 @@ import (
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
-// pastSubscriptions is a view without the versions of subscriptions from an index on.
-type pastSubscriptions struct {
+// past is a view without the versions that a table has from an index on.
+type past struct {
 	ledger.View
-	end uint64
+	table ledger.Table
+	end   uint64
+}
+
+func pastSubscriptions(v ledger.View, end uint64) past {
+	return past{v, customer.TableSubscription, end}
 }
 
 // Scan implements ledger.View. The key of a version ends with its index.
-func (v pastSubscriptions) Scan(t ledger.Table, prefix, from []byte, reverse bool, fn func(key, value []byte) bool) {
+func (v past) Scan(t ledger.Table, prefix, from []byte, reverse bool, fn func(key, value []byte) bool) {
 	v.View.Scan(t, prefix, from, reverse, func(key, value []byte) bool {
-		hidden := t == customer.TableSubscription && binary.BigEndian.Uint64(key[len(key)-8:]) >= v.end
+		hidden := t == v.table && binary.BigEndian.Uint64(key[len(key)-8:]) >= v.end
 		return hidden || fn(key, value)
 	})
 }
 
-// subscribed is what the subscriptions before an index give an invoice.
-type subscribed struct {
-	monthly    invoice.Inclusion // by calendar month
-	allowances []billing.Allowance
-	fees       int // later changes add fees to an invoice's time, and never alter one
+// monthlyAt returns the included units by calendar month of an invoice's billing period, up to the
+// invoice's end, without the subscription changes from an index on.
+func (a *allowances) monthlyAt(record *cretov1.Invoice, end uint64) invoice.Inclusion {
+	return a.monthly(pastSubscriptions(a.view, end), invoicing.PeriodStart(record, a.issued, a.loc), record.GetToNs())
 }
 
-func (x subscribed) sameByMonth(y subscribed) bool {
-	return x.monthly.SameUnits(y.monthly) && x.fees == y.fees
-}
-
-// subscribedAt returns the terms of an invoice's billing period, up to the invoice's end, without the
-// subscription changes from an index on.
-func (a *allowances) subscribedAt(record *cretov1.Invoice, end uint64) (x subscribed) {
-	view, from := pastSubscriptions{a.view, end}, invoicing.PeriodStart(record, a.issued, a.loc)
+func (a *allowances) monthly(view ledger.View, from, to int64) (x invoice.Inclusion) {
 	var sum invoice.Allowances
 	for _, id := range a.subscriptions {
-		dues := billing.DuesOf(view, a.loc, id, from, record.GetToNs())
+		dues := billing.DuesOf(view, a.loc, id, from, to)
 		for _, i := range dues.Included {
 			sum.Add(i.Meter, i.Amount)
 		}
-		x.fees, x.monthly.Subscribed = x.fees+len(dues.Fees), x.monthly.Subscribed || dues.Book != nhi.Digest{}
+		x.Subscribed = x.Subscribed || dues.Book != nhi.Digest{}
 	}
-	x.monthly.Included, x.allowances = sum.List(), billing.AllowancesOf(view, a.loc, a.subscriptions, from, record.GetToNs())
+	x.Included = sum.List()
 	return x
 }
 
@@ -77,7 +73,7 @@ func (a *allowances) settledUntil(record *cretov1.Invoice, end uint64) (uint64, 
 	}
 	// A change that no invoice has settled counts only together with a later one that alters the invoice.
 	first, err := a.firstSettled()
-	if err != nil || end <= first || a.subscribedAt(record, max(first, issued)).monthly.SameUnits(a.subscribedAt(record, end).monthly) {
+	if err != nil || end <= first || a.monthlyAt(record, max(first, issued)).SameUnits(a.monthlyAt(record, end)) {
 		return issued, err
 	}
 	return end, nil
@@ -93,16 +89,6 @@ func (a *allowances) rewind(record *cretov1.Invoice, at int64) error {
 	return err
 }
 
-// invoicedPeriod describes an issued invoice's billing period by the selected subscriptions.
-func (a *allowances) invoicedPeriod(record *cretov1.Invoice) *cretov1.InvoicedPeriod {
-	x := a.subscribedAt(record, a.plans.end).monthly
-	out := &cretov1.InvoicedPeriod{Subscribed: x.Subscribed, Continued: invoicing.IsContinued(record, a.issued, a.loc)}
-	for _, i := range x.Included {
-		out.Included = append(out.Included, &cretov1.IncludedUnits{Meter: i.Meter, Units: i.Units})
-	}
-	return out
-}
-
 // asSettled returns an invoice from below level 8 with the included units to which the selected
 // subscription changes adjust it.
 func (a *allowances) asSettled(record *cretov1.Invoice, doc *invoice.Invoice) (*invoice.Invoice, error) {
@@ -112,12 +98,6 @@ func (a *allowances) asSettled(record *cretov1.Invoice, doc *invoice.Invoice) (*
 	}
 	doc = new(*doc)
 	doc.Terms = new(*doc.Terms)
-	doc.Terms.Included = a.subscribedAt(record, end).monthly.Included
+	doc.Terms.Included = a.monthlyAt(record, end).Included
 	return doc, nil
-}
-
-// withHistory lets a request read the session's issued invoices.
-func (s *session) withHistory(ctx context.Context, req invoicing.DraftRequest) invoicing.DraftRequest {
-	req.FindEarlier = func(record *cretov1.Invoice) (*invoicing.Source, error) { return s.earlier(ctx, record) }
-	return req
 }

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -123,9 +122,10 @@ func TestSumOfInvoicesDoesNotDependOnWhenTheyAreIssued(t *testing.T) {
 func (w *world) checkWithEarlier(inv *invoice.Invoice) *invoicing.CheckResult {
 	w.T.Helper()
 	var earlier []invoicing.Source
-	for _, number := range slices.Concat(invoicing.SettledInvoices(inv), invoicing.RefundedInvoices(inv)) {
-		doc := w.parse(w.service.GetInvoiceDocument(w.T.Context(), &cretov1.GetInvoiceDocumentRequest{Tenant: w.Tenant[:], Number: number}))
-		earlier = append(earlier, w.source(doc))
+	for _, f := range inv.Terms.Fees {
+		if f.Adjusts != nil && !f.Adjusts.TakesBack {
+			earlier = append(earlier, w.source(w.issued(invoicing.CorrectedInvoice(f))))
+		}
 	}
 	return must(invoicing.New(invoicing.Config{}).Check(w.T.Context(), w.source(inv), earlier))(w.T)
 }
@@ -155,11 +155,7 @@ func TestCancellationIsSettledByTheInvoiceOfItsTime(t *testing.T) {
 	if exported := w.draftFromExport(who, w.export(day(time.February, 1), day(time.March, 1))); exported.Net != "-7.25" {
 		t.Errorf("got %s from an export, want -7.25", exported.Net)
 	}
-	own, refusal := w.issueByCalendar(who, time.February)
-	if !strings.Contains(refusal, "does not settle the subscription change") {
-		t.Errorf("got the refusal %q of the release's own draft", refusal)
-	}
-	w.do(kind.InvoiceVoid, kind.MoveBody{Number: own.Details.Number, Reason: "included units"})
+	w.void(w.issueByCalendar(who, time.February))
 
 	february, _ := w.bill(who, "2026-02")
 	_, unchecked := w.verifyWith(february, nil)
@@ -203,11 +199,12 @@ func TestChangeAfterAnInterimInvoice(t *testing.T) {
 	})
 }
 
-func TestDraftFromBeforeAChangeIsRefused(t *testing.T) {
+func TestDraftFromBeforeAnotherInvoiceIsRefused(t *testing.T) {
 	w, who, _ := newSubscriber(t, nil)
-	draft := w.preview(who, "2026-01")
-	w.changeTo("small")
-	if refusal := w.screen(draft); refusal == nil || !strings.Contains(refusal.Error(), "since the draft was made") {
-		t.Errorf("got the refusal %v, want one that names the change", refusal)
+	w.goToDay(time.March, 2)
+	draft := w.preview(who, "2026-02") // with a line for January
+	w.issue(who, "2026-01")
+	if refusal := w.screen(draft); refusal == nil || !strings.Contains(refusal.Error(), "INV-000001 was issued since the draft was made") {
+		t.Errorf("got the refusal %v, want one that names the invoice", refusal)
 	}
 }

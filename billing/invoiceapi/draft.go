@@ -26,7 +26,6 @@ type batch struct {
 	*session
 	options       *options
 	includeIssued bool
-	active        []*cretov1.PriceBook
 	// emit receives each result, with its invoice if it has one.
 	emit func(*cretov1.InvoiceResult, *invoice.Invoice) error
 }
@@ -64,7 +63,7 @@ func (b *batch) run(ctx context.Context, customers [][]byte) (nobody int, err er
 	if err != nil {
 		return 0, err
 	}
-	if b.active, err = b.activeBooks(ctx); err != nil {
+	if _, err = b.activeBooks(ctx); err != nil {
 		return 0, err
 	}
 	for group := range slices.Chunk(jobs, customersPerPass) {
@@ -192,13 +191,17 @@ func (b *batch) prepare(ctx context.Context, j *job) error {
 	j.request.Customer, j.request.Details.Preview = &j.customer.ID, j.preview
 	log := &indexedLog{s: b.session, span: j.span, header: header, customer: j.customer.ID}
 	j.request.Log = log
-	j.request = b.withHistory(ctx, j.request)
 	j.service = b.newInvoicing(&j.warnings)
 	if err := b.reviewPrevious(ctx, j); err != nil {
 		return err
 	}
 	b.missed = j.span.lost
-	if j.draft, err = j.service.Prepare(ctx, &j.request); err != nil {
+	j.draft, err = j.service.Prepare(ctx, &j.request)
+	if e, ok := errors.AsType[*invoicing.Error](err); ok && e.Code == invoicing.AlreadyBilled && b.includeIssued {
+		j.warnings = append(j.warnings, e.Problem())
+		return b.skip(j)
+	}
+	if err != nil {
 		return err
 	}
 	if err := b.checkGap(j, b.missed); err != nil {
@@ -227,10 +230,11 @@ func (b *batch) setBook(ctx context.Context, j *job, issued []*cretov1.Invoice) 
 		if active, failed := b.activeBefore(ctx, j, j.to); failed != nil || active {
 			return false, cmp.Or(failed, err)
 		}
-		j.stateGap(j.span.lost)
-		r := j.result()
-		r.NothingToBill, r.Warnings = true, j.warnings
-		return true, b.emit(r, nil)
+		// An idle customer can still have earlier months to settle.
+		if book, err = b.lastBook(ctx, j); book == nil && err == nil {
+			j.stateGap(j.span.lost)
+			return true, b.skip(j)
+		}
 	}
 	if err != nil {
 		return false, err
@@ -253,6 +257,13 @@ func (b *batch) setBook(ctx context.Context, j *job, issued []*cretov1.Invoice) 
 	return false, err
 }
 
+// skip reports that the customer has nothing to bill.
+func (b *batch) skip(j *job) error {
+	r := j.result()
+	r.NothingToBill, r.Warnings = true, j.warnings
+	return b.emit(r, nil)
+}
+
 // activeBefore reports whether the customer has usage, a subscription or a contract between the
 // start of the job's period and a time.
 func (b *batch) activeBefore(ctx context.Context, j *job, until int64) (bool, error) {
@@ -268,7 +279,8 @@ func (b *batch) activeBefore(ctx context.Context, j *job, until int64) (bool, er
 	}
 	subscriptions, err := b.client.subscriptionsOf(ctx, j.customer.ID)
 	return slices.ContainsFunc(subscriptions, func(s *cretov1.Subscription) bool {
-		return s.GetStartNs() < until
+		before, _, begun := customer.InForce(b.view, nhi.ID(s.GetId()), versions.Latest, j.from-1)
+		return s.GetStartNs() < until && !(begun && before.Standing == customer.Canceled)
 	}), err
 }
 
@@ -336,6 +348,6 @@ func (b *batch) finish(ctx context.Context, j *job) error {
 	}
 	r := j.result()
 	r.Warnings = j.warnings
-	r.NothingToBill = len(inv.Items)+len(inv.Unpriced)+len(inv.Terms.Fees)+len(inv.Terms.Funds) == 0 && inv.Terms.Billed == nil
+	r.NothingToBill = len(inv.Items)+len(inv.Unpriced)+len(inv.Terms.Fees)+len(inv.Terms.Funds)+len(inv.Terms.Restated) == 0 && inv.Terms.Billed == nil
 	return b.emit(r, inv)
 }

@@ -1,6 +1,7 @@
 package invoiceapi
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/binary"
@@ -110,6 +111,9 @@ func (p *prover) begin(ctx context.Context, position int, inv *invoice.Invoice, 
 		}
 	}
 	f := &evidenceFile{position: position, reader: log.reader}
+	if err := p.addRestated(ctx, f.reader, header, inv, end); err != nil {
+		return nil, err
+	}
 	records, zones, err := p.records(ctx, who, invoice.Meters(src.Book), end)
 	if err != nil {
 		return nil, err
@@ -141,6 +145,50 @@ func (p *prover) begin(ctx context.Context, position int, inv *invoice.Invoice, 
 		return nil, err
 	}
 	return f, p.flush(f, false)
+}
+
+// addRestated selects the leaves of the months that an invoice restates, unless some are gone, and the
+// reversals before end that its terms name.
+func (p *prover) addRestated(ctx context.Context, r *reader, header *invoicing.EvidenceHeader, inv *invoice.Invoice, end uint64) error {
+	var more reader
+	var books [][]byte
+	var reversed []uint64
+	complete := len(inv.Terms.Restated) > 0
+	for _, x := range inv.Terms.Restated {
+		if x.Terms == nil || x.Left {
+			continue
+		}
+		earlier, src := x.Inputs(inv.Tenant), new(invoicing.Source)
+		earlier.Details.Number = inv.Details.Number
+		log, err := p.logOf(ctx, earlier, src)
+		if _, gone := errors.AsType[*invoicing.Error](err); gone || err == nil && log.span.end > end {
+			complete = false
+			break
+		} else if err != nil {
+			return err
+		}
+		more.ranges, more.extra = append(more.ranges, log.reader.ranges...), append(more.extra, log.reader.extra...)
+		reversed = append(reversed, x.Terms.Reversed...)
+		if packed := p.parsed.pack(src.Book); x.Book.SHA256 != inv.Book.SHA256 && !slices.ContainsFunc(books, func(b []byte) bool { return bytes.Equal(b, packed) }) {
+			books = append(books, packed)
+		}
+	}
+	if !complete {
+		more, books, reversed = reader{}, nil, nil
+	}
+	header.Restated, header.Books = complete, books
+	r.ranges, r.extra = append(r.ranges, more.ranges...), append(r.extra, more.extra...)
+	if reversed = append(reversed, inv.Terms.Reversed...); len(reversed) == 0 {
+		return nil
+	}
+	slices.Sort(reversed)
+	all, err := p.takenBack(ctx)
+	for _, x := range all {
+		if _, named := slices.BinarySearch(reversed, x.target); named && x.index < end {
+			r.extra = append(r.extra, x.index)
+		}
+	}
+	return err
 }
 
 // records returns the leaves before end that determine a customer's terms, and the time zones that

@@ -51,7 +51,7 @@ func TestEvidenceHasNothingOfOtherCustomers(t *testing.T) {
 		}
 	}
 	w.Now = day(3, 3)
-	for _, month := range []string{"2026-01", "2026-02"} {
+	for month, reversals := range map[string]int{"2026-01": 1, "2026-02": 2} {
 		inv := w.issue(acme, month)
 		file := append(w.evidence(inv), must(invoicing.Marshal(inv))(t)...)
 		external, subscription, wallet := kind.External(w.Tenant, kind.ExternalCustomer, "globex"), ledgertest.ID("sub"+globex.String()), ledgertest.ID("wallet"+globex.String())
@@ -63,8 +63,8 @@ func TestEvidenceHasNothingOfOtherCustomers(t *testing.T) {
 		if !bytes.Contains(file, acme[:]) {
 			t.Errorf("%s: acme's evidence lacks its own ID, so the search above proves nothing", month)
 		}
-		if got := bytes.Count(file, []byte(kind.Reverse)); got != 1 {
-			t.Errorf("%s: got %d reversals, want only acme's one", month, got)
+		if got := bytes.Count(file, []byte(kind.Reverse)); got != reversals {
+			t.Errorf("%s: got %d reversals, want only acme's %d", month, got, reversals)
 		}
 	}
 }

@@ -308,10 +308,6 @@ func (w *world) draftFromExport(who nhi.ID, log export) (inv *invoice.Invoice) {
 			},
 		}).Draft(w.T.Context(), invoicing.DraftRequest{
 			Log: log, Book: w.book, Customer: &who, Taxes: []price.Tax{{Name: "VAT", Percent: price.Int(19)}},
-			FindEarlier: func(record *cretov1.Invoice) (*invoicing.Source, error) {
-				earlier, err := s.document(record)
-				return &invoicing.Source{Invoice: earlier, Log: w.export(record.GetFromNs(), record.GetToNs()), Book: w.book}, err
-			},
 		})
 		return err
 	})

@@ -10,7 +10,6 @@ import (
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
-	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
 // indexedLog is one customer's part of a period. It implements invoicing.IndexedLog.
@@ -102,20 +101,6 @@ func (s *session) logOf(ctx context.Context, inv *invoice.Invoice, src *invoicin
 	l.header = header
 	l.reader, err = l.span.reader(inv.Terms, draft.Concerns)
 	return l, err
-}
-
-// earlier returns an issued invoice with its inputs, or nil if the cluster no longer has them all.
-func (s *session) earlier(ctx context.Context, record *cretov1.Invoice) (*invoicing.Source, error) {
-	inv, err := s.document(record)
-	if err != nil || inv == nil {
-		return nil, err
-	}
-	src := &invoicing.Source{Invoice: inv}
-	src.Log, err = s.logOf(ctx, inv, src)
-	if _, ok := errors.AsType[*invoicing.Error](err); ok {
-		return nil, nil
-	}
-	return src, err
 }
 
 // sealedSize returns the size of the tenant's log in an epoch. Epoch 0 is before the first.

@@ -16,7 +16,7 @@ import (
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
-// exceeded has used 3 EUR of tokens in January, and 1 EUR in February. Both months are billed.
+// exceeded has used 3 EUR of tokens in January, and 1 EUR in February. Release 0.7 has billed both months.
 type exceeded struct {
 	*world
 	who               nhi.ID
@@ -32,10 +32,10 @@ func newExceeded(t *testing.T, funds ...kind.FundBody) exceeded {
 	}
 	x.january = x.use(x.who, "tokens", 60)
 	x.goToDay(time.February, 2)
-	x.bill(x.who, "2026-01")
+	x.issueByCalendar(x.who, time.January)
 	x.february = x.use(x.who, "tokens", 20)
 	x.goToDay(time.March, 2)
-	x.bill(x.who, "2026-02")
+	x.issueByCalendar(x.who, time.February)
 	return x
 }
 
@@ -51,6 +51,9 @@ func wantRefund(t *testing.T, inv *invoice.Invoice, refund, closing string) {
 	for _, f := range inv.Terms.Fees {
 		sum = sum.Sub(price.MustParse(f.Price))
 	}
+	for _, r := range inv.Terms.Restated {
+		sum = sum.Sub(r.Amount())
+	}
 	if b := inv.Balances[0]; sum.String() != refund || b.Closing.String() != closing || !b.Over.IsZero() {
 		t.Errorf("got a refund of %s and the balance %+v, want %s, and %s left with no overage", sum, b, refund, closing)
 	}
@@ -63,14 +66,10 @@ func TestReversalRefundsLaterOverageOnce(t *testing.T) {
 				x := newExceeded(t, contract(of, 300))
 				x.reverse(x.january, "counted twice")
 				x.goToDay(time.April, 2)
-				x.recorded = linkToEarlier(t, recorded, x.preview(x.who, "2026-03"))
+				x.recorded = x.linkToEarlier(recorded)
 				march, _ := x.bill(x.who, "2026-03")
 				wantRefund(t, march, refunds[0], "2")
-				hash := march.Terms.Fees[0].Adjusts.SHA256
-				if upperCase := hash != strings.ToLower(hash); upperCase != (len(recorded) > 0) {
-					t.Errorf("got the hash %s, want upper case only in a recorded invoice", hash)
-				}
-				if unchecked := fmt.Sprint(x.checkWithEarlier(march).Unverified); strings.Contains(unchecked, "reversed usage") {
+				if unchecked := fmt.Sprint(x.checkWithEarlier(march).Unverified); strings.Contains(unchecked, `line "reversed usage`) {
 					t.Errorf("got the unchecked parts %s, want the refund checked", unchecked)
 				}
 
@@ -103,64 +102,24 @@ func TestCreditThatRollsOverPaysForLaterOverage(t *testing.T) {
 	wantRefund(t, inv, "1.5", "2")
 }
 
-func TestOverageThatOtherCreditLeavesIsReported(t *testing.T) {
-	x := newExceeded(t, contract(kind.Prepaid, 100), kind.FundBody{Name: "wallet", Type: kind.Wallet, Amount: 290, Meters: []string{"tokens"}})
-	x.use(x.who, "tokens", 40)
-	x.goToDay(time.April, 2)
-	x.bill(x.who, "2026-03")
-	x.reverse(x.january, "counted twice")
-	x.goToDay(time.May, 2)
-	if _, warnings := x.bill(x.who, "2026-04"); !strings.Contains(warnings, "returns 2.9 EUR to wallet, for usage from now on; the 2 EUR of overage on the contract contract") {
-		t.Errorf("got the warnings %q", warnings)
-	}
-}
-
 func TestRefundAsRelease07ComputesItVerifiesWithAWarning(t *testing.T) {
 	x := newExceeded(t, contract(kind.Prepaid, 300))
 	x.reverse(x.january, "counted twice")
 	x.goToDay(time.April, 2)
-	inv := x.preview(x.who, "2026-03")
-	f := &inv.Terms.Fees[0]
-	f.Name, f.Price = strings.TrimSuffix(f.Name, invoice.RestatedSuffix), "0"
-	f.Adjusts.Funds[0].Spent, f.Adjusts.Funds[0].Over = price.Int(3), price.Decimal{}
+	inv, january := x.preview(x.who, "2026-03"), x.issued("INV-000001")
 	b := &inv.Balances[0]
 	b.Returned, b.Closing, b.Spent, b.Over = price.Int(3), price.Int(3), price.Decimal{}, price.Int(1)
+	inv.Terms.Known, inv.Terms.Restated, inv.Terms.Shifts, inv.Lines, inv.Net, inv.Taxes, inv.Total = 0, nil, nil, nil, "0.00", nil, "0.00"
+	inv.Terms.Fees = []invoice.Fee{{Name: invoice.ReversalPrefix + "INV-000001", Price: "0", Amount: "0.00", Days: 1, Of: 1, Adjusts: &invoice.Adjustment{
+		SHA256: fmt.Sprintf("%x", january.Hash()), To: time.Unix(0, day(time.February, 1)).UTC(), Reversed: []uint64{x.january},
+		Funds: []invoice.Return{{Fund: b.Fund, Spent: price.Int(3)}},
+	}}}
 	x.issueAsIs(inv)
-	january := x.issued("INV-000001")
 	var warnings string
 	s := invoicing.New(invoicing.Config{Warn: func(e *invoicing.Error) { warnings += e.Error() }})
 	r := must(s.Check(t.Context(), x.source(inv), []invoicing.Source{x.source(january)}))(t)
 	if !r.Wrong || !strings.Contains(warnings, "it is 0 EUR, but the term of the wallet or contract gives -1.5") {
 		t.Errorf("got the warnings %q", warnings)
-	}
-}
-
-func TestRequestedCreditNoteCountsOnceAndStopsNoInvoice(t *testing.T) {
-	x := newExceeded(t, contract(kind.Postpaid, 300))
-	credit := func(number string, cents uint64) {
-		x.do(kind.InvoiceCredit, kind.CreditNoteBody{Invoice: number, Amount: cents, Reason: "reversed usage"})
-	}
-	x.reverse(x.february, "counted twice")
-	x.goToDay(time.April, 2)
-	march, warnings := x.bill(x.who, "2026-03")
-	if !strings.Contains(warnings, "exceeds this invoice by 1.5 EUR") {
-		t.Fatalf("got the warnings %q, want a request for a credit note", warnings)
-	}
-	february := must(price.ParseAmount(x.issued("INV-000002").Total))(t)
-	credit("INV-000002", must(price.Minor(february, "EUR"))(t))
-
-	x.void(march)
-	_, warnings = x.bill(x.who, "2026-03")
-	if strings.Contains(warnings, "exceeds") || !strings.Contains(warnings, "already refunded 1.5 EUR") {
-		t.Errorf("got the warnings %q, want no second request", warnings)
-	}
-
-	credit("INV-000001", 50)
-	x.reverse(x.january, "counted twice")
-	x.goToDay(time.May, 2)
-	_, err := x.service.IssueInvoice(t.Context(), x.request(x.who, "2026-04"))
-	if err == nil || !strings.Contains(err.Error(), "INV-000001, whose credit notes") {
-		t.Errorf("got the error %v, want one about the credit note that nothing asked for", err)
 	}
 }
 

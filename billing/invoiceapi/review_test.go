@@ -34,11 +34,12 @@ func (c failingClient[Request]) Invoke(ctx context.Context, method string, reque
 	return c.Client.Invoke(ctx, method, request, reply)
 }
 
-// withoutAllowances answers that a customer has no allowances.
-type withoutAllowances struct{ invoicing.Client }
+// withoutEarlier answers that earlier months have no effect on an invoice.
+type withoutEarlier struct{ invoicing.Client }
 
-func (c withoutAllowances) Invoke(ctx context.Context, method string, request, reply any, _ ...grpc.CallOption) error {
-	if _, ok := request.(*cretov1.ListAllowancesRequest); ok {
+func (c withoutEarlier) Invoke(ctx context.Context, method string, request, reply any, _ ...grpc.CallOption) error {
+	if r, ok := reply.(*cretov1.ListCorrectionsResponse); ok {
+		r.Terms = "{}"
 		return nil
 	}
 	return c.Client.Invoke(ctx, method, request, reply)
@@ -60,32 +61,26 @@ func (w *world) online(wrap func(invoicing.Client) invoicing.Client, fn func(*in
 	return warnings
 }
 
-// issueByCalendar issues a month's invoice as release 0.7 does, which never asks for allowances. It
-// also returns the refusal that the edge would have given.
-func (w *world) issueByCalendar(who nhi.ID, month time.Month) (inv *invoice.Invoice, refusal string) {
+// issueByCalendar issues a month's invoice as release 0.7 does, which never asks for allowances. The
+// edge must refuse it.
+func (w *world) issueByCalendar(who nhi.ID, month time.Month) (inv *invoice.Invoice) {
 	w.T.Helper()
 	log := w.export(day(month, 1), day(month+1, 1))
-	w.online(func(cl invoicing.Client) invoicing.Client { return withoutAllowances{cl} }, func(s *invoicing.Service) {
-		inv = must(s.Draft(w.T.Context(), invoicing.DraftRequest{Log: log, Book: w.book, Customer: &who, FindEarlier: w.findEarlier}))(w.T)
+	w.online(func(cl invoicing.Client) invoicing.Client { return withoutEarlier{cl} }, func(s *invoicing.Service) {
+		inv = must(s.Draft(w.T.Context(), invoicing.DraftRequest{Log: log, Book: w.book, Customer: &who}))(w.T)
 	})
 	body := must(invoicing.IssueRequest{Invoice: inv}.Body())(w.T)
 	event := &nhi.Event{Tenant: w.Tenant, Kind: kind.InvoiceIssue, Body: must(body.Encode())(w.T)}
 	addenda := []nhi.Addendum{{Data: invoicing.Pack(inv)}}
-	if err := w.service.Screen(w.T.Context(), event, addenda); err != nil {
-		refusal = err.Error()
+	if err := w.service.Screen(w.T.Context(), event, addenda); err == nil || !strings.Contains(err.Error(), "upgrade the CLI") {
+		w.T.Errorf("got the refusal %v of an earlier release's draft", err)
 	}
 	r := must(w.issueEvent(w.T.Context(), event.Body, addenda[0].Data))(w.T)
 	if err := w.service.Screen(w.T.Context(), event, addenda); err != nil {
 		w.T.Errorf("the repetition of a committed event is refused: %v", err)
 	}
 	invoicing.SetIssued(inv, must(invoicing.RecordOf(body, r.Detail, r.Index, r.TimeNs))(w.T))
-	return inv, refusal
-}
-
-// findEarlier returns an issued invoice with its export.
-func (w *world) findEarlier(record *cretov1.Invoice) (*invoicing.Source, error) {
-	inv := w.parse(w.service.GetInvoiceDocument(w.T.Context(), &cretov1.GetInvoiceDocumentRequest{Tenant: w.Tenant[:], Number: record.GetNumber()}))
-	return &invoicing.Source{Invoice: inv, Log: w.export(record.GetFromNs(), record.GetToNs()), Book: w.book}, nil
+	return inv
 }
 
 const wrongMark = "WRONG: "
@@ -149,8 +144,7 @@ func TestInvoiceByCalendarMonth(t *testing.T) {
 			w.goToDay(time.February, c.used)
 			w.use(who, "tokens", 100)
 			w.goToDay(time.April, 2)
-			inv, refusal := w.issueByCalendar(who, time.February)
-			want("refusal", refusal, c.online)
+			inv := w.issueByCalendar(who, time.February)
 
 			for mode, wrap := range map[string]func(invoicing.Client) invoicing.Client{"offline": nil, "online": func(cl invoicing.Client) invoicing.Client { return cl }} {
 				part := map[string]string{"offline": c.offline, "online": c.online}[mode]
@@ -184,7 +178,7 @@ func TestOfflineVerifierDerivesAFirstPeriod(t *testing.T) {
 	w.goToDay(time.January, 20)
 	w.subscribeTo(who, "first", "pro")
 	w.goToDay(time.February, 2)
-	inv, _ := w.issueByCalendar(who, time.January)
+	inv := w.issueByCalendar(who, time.January)
 	warnings, _ := w.verifyWith(inv, nil)
 	if want := "(100 tokens included), but the subscription's periods give a total of 36.00 EUR (0 tokens included)"; !strings.Contains(warnings, want) {
 		t.Errorf("got %q, want %q", warnings, want)
@@ -195,24 +189,6 @@ func TestOfflineVerifierDerivesAFirstPeriod(t *testing.T) {
 	})
 	if want := "catalog: the cluster does not show the invoice's tenant; sign in"; !strings.Contains(warnings, want) {
 		t.Errorf("got %q, want %q", warnings, want)
-	}
-}
-
-func TestScreenSeesANewSubscription(t *testing.T) {
-	w := newWorld(t)
-	first, second := w.addCustomer("acme"), w.addCustomer("beta")
-	w.goToDay(time.January, 1)
-	w.subscribeTo(first, "first", "pro")
-	w.goToDay(time.February, 2)
-	if _, refusal := w.issueByCalendar(first, time.January); refusal != "" {
-		t.Errorf("got the refusal %q of calendar months", refusal)
-	}
-	w.use(second, "tokens", 100) // before the subscription
-	w.goToDay(time.February, 20)
-	w.subscribeTo(second, "second", "pro")
-	w.goToDay(time.March, 2)
-	if _, refusal := w.issueByCalendar(second, time.February); !strings.Contains(refusal, "wrong included units") {
-		t.Errorf("got the refusal %q, want one of the included units", refusal)
 	}
 }
 

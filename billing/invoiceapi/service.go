@@ -3,7 +3,6 @@ package invoiceapi
 import (
 	"context"
 	"errors"
-	"sync/atomic"
 
 	"google.golang.org/genproto/googleapis/rpc/errdetails"
 	"google.golang.org/grpc"
@@ -50,8 +49,6 @@ type service struct {
 	Config
 	cache  blockCache
 	parsed bookCache
-
-	subscriptions atomic.Pointer[subscriptionIndex] // of the last tenant that issued an invoice
 }
 
 // Server implements both services.

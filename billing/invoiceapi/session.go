@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -21,6 +22,7 @@ import (
 	"github.com/creto-systems/creto/meter/customer"
 	"github.com/creto-systems/creto/meter/price"
 	"github.com/creto-systems/creto/meter/scan"
+	"github.com/creto-systems/creto/meter/versions"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
@@ -41,6 +43,9 @@ type session struct {
 	blocks map[uint64]*block // by start
 	spans  map[[2]int64]*span
 	books  map[nhi.Digest]*price.Book
+	active []*cretov1.PriceBook // set by activeBooks
+
+	facts // as far as drafts have needed them
 
 	progress    scan.Progress
 	done, total uint64 // leaves read and to be read, as far as known
@@ -74,6 +79,28 @@ func (s *service) withSession(ctx context.Context, tenant []byte, progress scan.
 // View implements meter.Reads.
 func (s *session) View(_ context.Context, _ nhi.ID, _ cretov1.Consistency, fn func(ledger.View, *cretov1.ReadInfo) error) error {
 	return fn(s.view, s.info)
+}
+
+// pastReads implements meter.Reads with another view.
+type pastReads struct {
+	view ledger.View
+	info *cretov1.ReadInfo
+}
+
+func (r pastReads) View(_ context.Context, _ nhi.ID, _ cretov1.Consistency, fn func(ledger.View, *cretov1.ReadInfo) error) error {
+	return fn(r.view, r.info)
+}
+
+// clientOn returns a client for one customer's fees and payers, as a view has them.
+func (s *session) clientOn(ctx context.Context, view ledger.View, who nhi.ID) (*client, error) {
+	all, err := s.client.subscriptionsOf(ctx, who)
+	existing := slices.DeleteFunc(slices.Clone(all), func(sub *cretov1.Subscription) bool {
+		_, _, ok := customer.InForce(view, nhi.ID(sub.GetId()), versions.Latest, billing.Forever)
+		return !ok
+	})
+	c := &client{Direct: invoicing.Direct{}, s: s, subscriptions: map[nhi.ID][]*cretov1.Subscription{who: existing}, accepted: s.client.accepted}
+	billing.New(s.Meter).RegisterService(c, s.Meter, pastReads{view, s.info})
+	return c, err
 }
 
 // Snapshot implements catalog.Logs.

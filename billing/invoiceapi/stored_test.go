@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -11,6 +12,7 @@ import (
 	"github.com/creto-systems/creto/billing/invoice"
 	"github.com/creto-systems/creto/billing/invoicing"
 	"github.com/creto-systems/creto/internal/gzipbytes"
+	"github.com/creto-systems/creto/meter/price"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
@@ -47,13 +49,19 @@ func acrossUpgrade(t *testing.T, test func(t *testing.T, recorded []json.RawMess
 }
 
 // nextRecorded returns the recorded draft for a request, and the result that replaces it now. Both
-// must have the same total.
+// must have the same total, unless the recorded one leaves a part of a refund to a credit note
+// or to the next invoice, or a month without an invoice unbilled.
 func (w *world) nextRecorded(req *cretov1.InvoiceRequest) (*invoice.Invoice, *cretov1.InvoiceResult) {
 	w.T.Helper()
 	r := must(w.service.PreviewInvoice(w.T.Context(), req))(w.T)
 	inv := must(invoicing.Parse(w.recorded[0]))(w.T)
 	w.recorded = w.recorded[1:]
-	if current := w.parse(r, nil); current.Total != inv.Total {
+	partial := slices.ContainsFunc(inv.Terms.Fees, func(f invoice.Fee) bool {
+		return f.Adjusts != nil && !price.MustParse(f.Price).Equal(price.MustParse(f.Amount))
+	})
+	current := w.parse(r, nil)
+	more := len(current.Terms.Reversed) > 0 || slices.ContainsFunc(current.Terms.Restated, func(x invoice.Restatement) bool { return x.Invoice == "" && x.Terms != nil })
+	if current.Total != inv.Total && !partial && !more {
 		w.T.Errorf("invoice from %s: got a total of %s, want the recorded %s", inv.From, current.Total, inv.Total)
 	}
 	return inv, r
@@ -74,14 +82,14 @@ func (w *world) issueRecorded(req *cretov1.InvoiceRequest) (*invoice.Invoice, *c
 }
 
 // linkToEarlier makes recorded drafts adjust this test's earlier invoices, which were not recorded and
-// have other hashes. current is the first draft as it is now.
-func linkToEarlier(t *testing.T, recorded []json.RawMessage, current *invoice.Invoice) (linked []json.RawMessage) {
+// have other hashes.
+func (w *world) linkToEarlier(recorded []json.RawMessage) (linked []json.RawMessage) {
 	if len(recorded) == 0 {
 		return nil
 	}
 	var pairs []string
-	for i, f := range must(invoicing.Parse(recorded[0]))(t).Terms.Fees {
-		old, now := strings.ToLower(f.Adjusts.SHA256), current.Terms.Fees[i].Adjusts.SHA256
+	for _, f := range must(invoicing.Parse(recorded[0]))(w.T).Terms.Fees {
+		old, now := strings.ToLower(f.Adjusts.SHA256), fmt.Sprintf("%x", w.issued(invoicing.CorrectedInvoice(f)).Hash())
 		pairs = append(pairs, old, now, strings.ToUpper(old), strings.ToUpper(now))
 	}
 	for _, draft := range recorded {

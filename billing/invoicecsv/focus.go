@@ -162,6 +162,8 @@ func (d *dataset) addLines() {
 		switch l.Kind {
 		case invoice.LineDiscount:
 			c.category = credit
+		case invoice.LineRestated:
+			c.class = "Correction"
 		case invoice.LineTrueUp:
 			c.category = purchase
 		case invoice.LinePurchase: // a prepayment takes effect when it is used

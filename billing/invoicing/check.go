@@ -39,8 +39,8 @@ type CheckResult struct {
 }
 
 // Check recomputes an invoice and compares its terms with the records in the log. When online, it
-// also compares the invoice with the ledger. An adjustment is recomputed only if the invoice that
-// it corrects is in earlier.
+// also compares the invoice with the ledger. An adjustment of release 0.8 is recomputed only if the
+// invoice that it corrects is in earlier.
 func (s *Service) Check(ctx context.Context, src Source, earlier []Source) (*CheckResult, error) {
 	r, cfg, outer := new(CheckResult), s.cfg, s.cfg.Warn
 	cfg.Warn = func(w *Error) {
@@ -89,6 +89,10 @@ func (s *Service) Check(ctx context.Context, src Source, earlier []Source) (*Che
 	if err != nil {
 		return nil, err
 	}
+	restated, err := checkRestated(ctx, src.Log, inv, &done)
+	if err != nil {
+		return nil, err
+	}
 	r.Invoice = inv
 	if r.BookStatus, err = s.BookStatus(ctx, inv); err != nil {
 		return nil, err
@@ -102,7 +106,7 @@ func (s *Service) Check(ctx context.Context, src Source, earlier []Source) (*Che
 	case done.issued: // the ledger accepts an invoice only under a book that is in force
 		r.State, r.BookStatus = WasIssued, InForce
 	}
-	r.Unverified = append(done.unverified(inv), adjustments...)
+	r.Unverified = slices.Concat(done.unverified(inv), adjustments, restated)
 	if src.Book.Approval == price.OnePerson {
 		r.Unverified = append(r.Unverified, "that a second person approved the prices: the book has one-person pricing")
 	}
@@ -115,6 +119,7 @@ type checked struct {
 	selected              bool            // the issuer chose the events, so some may be missing
 	included              bool            // included units, and whether the customer had a plan
 	subscriptions         map[string]bool // by ID: the fees of these
+	restated              map[int]bool    // by position: the fees and included units of these
 
 	periods       []invoice.Allowance // as the log's records give them, without their earlier use
 	aboutIncluded string              // what is unverified of the included units
@@ -142,6 +147,7 @@ func (c *checked) unverified(inv *invoice.Invoice) (list []string) {
 		note(t.Billed != nil, "the part of the period that was billed before")
 		note(len(t.Discounts) > 0, "discounts")
 		note(!c.funds, "wallets and contracts")
+		note(len(t.Shifts) > 0, "by how much restated months change wallets and contracts")
 	}
 	for _, tax := range inv.Taxes {
 		note(true, "tax rate %q (%s%%)", tax.Name, tax.Percent)

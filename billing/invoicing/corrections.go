@@ -1,20 +1,16 @@
 package invoicing
 
 import (
-	"context"
-	"encoding/hex"
 	"slices"
 	"strings"
 
-	"github.com/creto-systems/creto/billing"
 	"github.com/creto-systems/creto/billing/invoice"
-	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/price"
-	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
-// Lines that correct another invoice have its number after one of these prefixes, or after that of
-// an adjustment. In an invoice by calendar month, only the name identifies them.
+// In invoices of release 0.8 and earlier, a line that corrects another invoice has its number after
+// one of these prefixes, or after that of an adjustment. In an invoice by calendar month, only the
+// name identifies it.
 const (
 	lateFeePrefix  = "subscription backdated into "
 	takeBackPrefix = "subscription change: already settled on "
@@ -34,8 +30,8 @@ func prefixOf(f invoice.Fee) string {
 	return ""
 }
 
-// correctedInvoice returns the number of the invoice that a line corrects, or "".
-func correctedInvoice(f invoice.Fee) string {
+// CorrectedInvoice returns the number of the invoice that a line corrects, or "".
+func CorrectedInvoice(f invoice.Fee) string {
 	prefix := prefixOf(f)
 	if prefix == "" {
 		return ""
@@ -47,60 +43,56 @@ func correctedInvoice(f invoice.Fee) string {
 // IsAdjustment reports whether a line adjusts another invoice's usage, in either form.
 func IsAdjustment(f invoice.Fee) bool { return isAdjustment(f) || settlesChange(f) }
 
-// RefundedInvoices returns the numbers of the invoices that inv adjusts for reversed usage.
-func RefundedInvoices(inv *invoice.Invoice) (numbers []string) {
+// settlesChange reports whether a line settles a subscription change or takes that back, in either form.
+func settlesChange(f invoice.Fee) bool {
+	return hasPrefix(f, invoice.ChangePrefix) || hasPrefix(f, takeBackPrefix)
+}
+
+// ExtraFees returns the lines that people have added to an invoice.
+func ExtraFees(inv *invoice.Invoice) []invoice.Fee {
+	return slices.DeleteFunc(slices.Clone(Fees(inv)), func(f invoice.Fee) bool {
+		return f.Subscription != "" || isAdjustment(f) || prefixOf(f) != "" || strings.HasPrefix(f.Name, invoice.IncludedCorrection)
+	})
+}
+
+// OldCorrection is a line with which an invoice of release 0.8 or earlier corrects another.
+type OldCorrection struct {
+	Invoice string        // the number of the other
+	Amount  price.Decimal // after discounts, with any remainder for a credit note
+	Funds   bool          // it also moves a wallet or contract
+	// Reversal means that the line also holds for the replacement of the other invoice.
+	Reversal bool
+}
+
+// OldCorrections returns the correcting lines of an invoice. book rounds its discounts.
+func OldCorrections(inv *invoice.Invoice, book *price.Book) (list []OldCorrection) {
+	gross := subtotal(inv) // before discounts, to which the plain lines belong
 	for _, f := range Fees(inv) {
-		if hasPrefix(f, invoice.ReversalPrefix) || settlesChange(f) && strings.HasSuffix(f.Name, invoice.ReversalSuffix) {
-			numbers = append(numbers, correctedInvoice(f))
+		if settlesChange(f) && !isAdjustment(f) {
+			gross = gross.Add(amountOf(f))
 		}
 	}
-	return numbers
-}
-
-// LateFee returns the line for a fee that belongs in the time of an issued invoice.
-func LateFee(issued *cretov1.Invoice, f billing.Fee) *cretov1.InvoiceCorrection {
-	name, whole := feeText(f.Fee.Name, f.Fee.Amount, f.Refund, issued.GetCurrency())
-	return &cretov1.InvoiceCorrection{Name: lateFeePrefix + issued.GetNumber() + ", " + name, Price: whole, Days: uint32(f.Days), OfDays: uint32(f.Of)}
-}
-
-// TakeBack returns the line that cancels what an issued invoice has settled of subscription changes
-// for some void ones, or nil if that is nothing. ok is false if no amount of money cancels it.
-// book is that of inv, or nil if it is not stored.
-func TakeBack(record *cretov1.Invoice, inv *invoice.Invoice, book *price.Book, void []string) (line *cretov1.InvoiceCorrection, ok bool) {
-	var sum, plain, gross price.Decimal // plain lines come before discounts
-	var found, plainChange, otherPlainChange bool
 	for _, f := range Fees(inv) {
-		amount, _ := price.ParseAmount(f.Amount)
-		isPlainChange := settlesChange(f) && !isAdjustment(f)
-		if isPlainChange {
-			gross = gross.Add(amount)
-		}
+		c := OldCorrection{Invoice: CorrectedInvoice(f), Reversal: hasPrefix(f, invoice.ReversalPrefix)}
 		switch {
-		case !settlesChange(f) && !hasPrefix(f, lateFeePrefix) || !slices.Contains(void, correctedInvoice(f)):
-			otherPlainChange = otherPlainChange || isPlainChange
-		case isAdjustment(f) && len(f.Adjusts.Funds) > 0:
-			return nil, false
+		case c.Invoice == "":
+			continue
 		case isAdjustment(f):
-			found, sum = true, sum.Add(amount)
+			c.Amount, c.Funds = priceOf(f), len(f.Adjusts.Funds) > 0
 		default:
-			found, plain, plainChange = true, plain.Add(amount), plainChange || isPlainChange
+			rest := gross.Sub(amountOf(f))
+			c.Amount, gross = afterDiscounts(book, gross, inv.Terms.Discounts).Sub(afterDiscounts(book, rest, inv.Terms.Discounts)), rest
+			c.Funds = len(inv.Terms.Funds) > 0
 		}
+		list = append(list, c)
 	}
-	if !found {
-		return nil, true
-	}
-	discounts := inv.Terms.Discounts
-	// A plain line can have counted toward a commitment. With discounts, the plain lines of changes are
-	// exact only all together.
-	isContract := func(f invoice.Fund) bool { return f.Fees && f.Type != kind.Wallet.String() }
-	if !plain.IsZero() && slices.ContainsFunc(inv.Terms.Funds, isContract) || len(discounts) > 0 && (book == nil || plainChange && otherPlainChange) {
-		return nil, false
-	}
-	gross = gross.Add(subtotal(inv))
-	if sum = sum.Add(afterDiscounts(book, gross, discounts)).Sub(afterDiscounts(book, gross.Sub(plain), discounts)); sum.IsZero() {
-		return nil, true
-	}
-	return &cretov1.InvoiceCorrection{Name: takeBackPrefix + record.GetNumber(), Price: sum.Neg().String(), Days: 1, OfDays: 1, TakesBack: record.GetSha256()}, true
+	return list
+}
+
+// amountOf takes an invalid amount as zero. Such an invoice does not verify.
+func amountOf(f invoice.Fee) price.Decimal {
+	n, _ := price.ParseAmount(f.Amount)
+	return n
 }
 
 func afterDiscounts(book *price.Book, net price.Decimal, discounts []invoice.Discount) price.Decimal {
@@ -108,30 +100,4 @@ func afterDiscounts(book *price.Book, net price.Decimal, discounts []invoice.Dis
 		net = net.Sub(d.Of(book, net))
 	}
 	return net
-}
-
-// addCorrections adds the lines for subscription changes that do not depend on usage.
-func (s *Service) addCorrections(ctx context.Context, req *DraftRequest, r *reversals, t *invoice.Terms) error {
-	if !r.hasSubscription() {
-		return nil
-	}
-	h := req.Log.Header()
-	var res *cretov1.ListCorrectionsResponse
-	err := s.call(ctx, func(ctx context.Context, cl Client) (err error) {
-		res, err = cretov1.NewAllowanceServiceClient(cl).ListCorrections(ctx, &cretov1.ListCorrectionsRequest{
-			Tenant: h.Tenant[:], Customer: r.customer[:], FromNs: r.from, ToNs: h.To,
-		})
-		return err
-	})
-	for _, line := range res.GetLines() {
-		fee := invoice.Fee{Name: line.GetName(), Price: line.GetPrice(), Days: int(line.GetDays()), Of: int(line.GetOfDays())}
-		if hash := line.GetTakesBack(); len(hash) > 0 {
-			fee.Adjusts = &invoice.Adjustment{SHA256: hex.EncodeToString(hash), Reversed: []uint64{}, TakesBack: true}
-		}
-		t.Fees = append(t.Fees, fee)
-	}
-	for _, w := range res.GetWarnings() {
-		s.warn(ErrorOf(w).Code, "%s", w.GetMessage())
-	}
-	return err
 }

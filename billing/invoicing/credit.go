@@ -17,12 +17,17 @@ type CreditRequest struct {
 	Amount  string // decimal, in the invoice's currency
 	Reason  string
 	Series  string // prefix of the number; empty for the default
+	// Usage says that the note refunds usage, so that reversing that usage refunds no more.
+	Usage bool
 }
+
+// UsageRefund begins the reason of a credit note that refunds usage.
+const UsageRefund = "usage refund: "
 
 // CreditNote is an issued credit note.
 type CreditNote struct {
-	Number, Amount string
-	Issued         time.Time
+	Number, Amount, Reason string
+	Issued                 time.Time
 }
 
 // Credit issues a credit note for part or all of an invoice.
@@ -33,6 +38,9 @@ func Credit(ctx context.Context, conn grpc.ClientConnInterface, signer Submitter
 	}
 	total, currency := record.GetTotal(), record.GetCurrency()
 	b := kind.CreditNoteBody{Invoice: req.Invoice, Reason: req.Reason, Series: req.Series}
+	if req.Usage {
+		b.Reason = UsageRefund + b.Reason
+	}
 	if b.Amount, err = ParseMoney(req.Amount, currency); err != nil {
 		return nil, newError(Invalid, "credit amount: %w", err)
 	}
@@ -52,5 +60,5 @@ func Credit(ctx context.Context, conn grpc.ClientConnInterface, signer Submitter
 	if err != nil {
 		return nil, fmt.Errorf("decode response: %w", err)
 	}
-	return &CreditNote{n.Number, FormatMoney(b.Amount, currency), r.Time}, nil
+	return &CreditNote{n.Number, FormatMoney(b.Amount, currency), b.Reason, r.Time}, nil
 }

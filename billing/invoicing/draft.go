@@ -14,7 +14,6 @@ import (
 	"github.com/creto-systems/creto/meter/dimension"
 	"github.com/creto-systems/creto/meter/price"
 	"github.com/creto-systems/creto/nhi"
-	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
 // DraftRequest holds the inputs of a new invoice. Log and Book are required.
@@ -32,15 +31,9 @@ type DraftRequest struct {
 	Customer      *nhi.ID
 	Discounts     []invoice.Discount
 	ExtraFees     []invoice.Fee
-	Earlier       []Source // issued invoices whose usage this period reverses
-	Interim       bool     // the billing period continues after this invoice
-	LeaveReversed bool     // report a missing adjustment as a warning
-	LeaveLost     bool     // the cluster bills without the events that its archive has lost
-	// FindEarlier, if set, is asked for an invoice that needs an adjustment and is not in Earlier.
-	// It returns nil if it does not have the invoice.
-	FindEarlier func(*cretov1.Invoice) (*Source, error)
-
-	creditNotes creditNotes // Prepare sets it
+	Interim       bool // the billing period continues after this invoice
+	LeaveReversed bool // bill and refund nothing for earlier months
+	LeaveLost     bool // the cluster bills without the events that its archive has lost
 }
 
 // TaxHook returns additional taxes for a computed invoice.
@@ -90,16 +83,13 @@ func (s *Service) Prepare(ctx context.Context, req *DraftRequest) (*invoice.Draf
 		if terms, err = s.fetchTerms(ctx, req, meters); err != nil {
 			return nil, err
 		}
-		if terms.Opening, err = opening(ctx, req.Log, req.Book, meters, terms); err != nil {
+		if err := SetOpening(ctx, req.Log, req.Book, meters, terms); err != nil {
 			return nil, err
 		}
 		terms.Discounts = req.Discounts
 		terms.Fees = append(terms.Fees, req.ExtraFees...)
-		if err := s.addAdjustments(ctx, req, terms); err != nil {
-			return nil, err
-		}
-	} else if len(req.ExtraFees)+len(req.Earlier)+len(req.Discounts) > 0 || req.Interim {
-		return nil, newError(NoCustomer, "extra lines, adjustments, discounts and interim invoices require a customer")
+	} else if len(req.ExtraFees)+len(req.Discounts) > 0 || req.Interim {
+		return nil, newError(NoCustomer, "extra lines, discounts and interim invoices require a customer")
 	}
 	return openDraft(ctx, req.Log, req.Book, meters, terms)
 }
@@ -121,26 +111,21 @@ func (s *Service) Finish(ctx context.Context, req *DraftRequest, draft *invoice.
 		if err := s.noteRestores(ctx, req.Log.Header(), inv); err != nil {
 			return nil, err
 		}
-		if err := s.omitCosts(ctx, inv); err != nil {
+		if err := s.OmitCosts(ctx, inv); err != nil {
 			return nil, err
 		}
 	}
 	if err := req.TaxHook.Apply(ctx, inv, req.Book); err != nil {
 		return nil, err
 	}
-	s.warnRemainders(inv, req.creditNotes)
-	s.warnUnreturned(inv)
-	if err := s.warnLaterUse(ctx, req, inv); err != nil {
-		return nil, err
-	}
 	quantities := s.Quantities(ctx, inv, req.Book)
-	for _, u := range inv.Unpriced {
+	for _, u := range allUnpriced(inv) {
 		why := "no charge in the price book matches it"
 		if name := u.NotRecorded(); name != "" {
 			why = fmt.Sprintf("dimension %.64q was not declared when it was recorded; approve the book first, or %s", name, dimension.HowToDeclare(u.Meter, name))
 		}
 		if strings.HasPrefix(u.Units, "-") {
-			why = "it reverses usage from an earlier period and belongs on that customer's invoice as an adjustment"
+			why = "it reverses usage from an earlier period, which that customer's next invoice restates"
 		}
 		s.warn(Notice, "not in the total: %s: %s", quantities.unpriced(u), why)
 	}
@@ -165,6 +150,11 @@ func (s *Service) Simulate(ctx context.Context, log Log, book *price.Book) (pric
 		return price.Invoice{}, err
 	}
 	return inv.Rated(book)
+}
+
+// Compute prices a log under a customer's terms, without taxes.
+func Compute(ctx context.Context, log Log, book *price.Book, meters []aggregate.Meter, terms *invoice.Terms) (*invoice.Invoice, error) {
+	return compute(ctx, log, book, meters, nil, terms)
 }
 
 // compute verifies a log and prices it. The invoice is one only if the log's proof holds.

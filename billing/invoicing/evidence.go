@@ -30,7 +30,8 @@ type Evidence struct {
 	head    *verify.HeadLeaf
 	period  *verify.CompletenessHeader
 	leaves  uint64
-	history *history // set by Verify
+	books   []*price.Book // its own, and those of restated months
+	history *history      // set by Verify
 }
 
 // OpenEvidence reads the header of an invoice's evidence file and verifies its signatures.
@@ -52,9 +53,14 @@ func OpenEvidence(file io.ReaderAt, inv *invoice.Invoice, trust *verify.Trust) (
 	if e.head, err = verify.DecodeHeadLeaf(e.proof.Head); err != nil {
 		return nil, badEvidence(err)
 	}
-	if e.Book, err = pricebook.UnpackBook(e.header.Book); err != nil {
-		return nil, newError(BadEvidence, "invalid evidence: its price book is damaged: %w", err)
+	for _, packed := range append([][]byte{e.header.Book}, e.header.Books...) {
+		book, err := pricebook.UnpackBook(packed)
+		if err != nil {
+			return nil, newError(BadEvidence, "invalid evidence: its price book is damaged: %w", err)
+		}
+		e.books = append(e.books, book)
 	}
+	e.Book = e.books[0]
 	// This check comes before the amounts, so that a mix-up of files is named as such.
 	if _, err := e.checkIssue(inv); err != nil {
 		return nil, err
@@ -82,7 +88,7 @@ func (e *Evidence) Verify(ctx context.Context, visit func(*verify.Leaf, []byte) 
 	if err != nil {
 		return nil, err
 	}
-	e.history = &history{complete: true, final: true, zone: e.header.Zone, rules: e.header.Rules}
+	e.history = &history{complete: true, final: true, zone: e.header.Zone, rules: e.header.Rules, reversed: make(map[uint64]bool)}
 	var stopped error
 	err = readEvidenceEntries(r, e.head, func(leaf *verify.Leaf, payload []byte) error {
 		if e.header.Issued && leaf.Index >= e.proof.Index || payload == nil && IsRecord(leaf.Kind) {

@@ -41,6 +41,10 @@ type EvidenceHeader struct {
 	// Zone is the tenant's time zone. Rules has the TZif data of the zones that the records use.
 	Zone  string            `cbor:"4,keyasint"`
 	Rules map[string][]byte `cbor:"5,keyasint,omitempty"`
+	// Restated says that the file has the events of the months that the invoice restates. Books has
+	// their price books other than Book, in the same form.
+	Restated bool     `cbor:"6,keyasint,omitempty"`
+	Books    [][]byte `cbor:"7,keyasint,omitempty"`
 }
 
 // AppendEvidenceHeader appends the start of an evidence file to dst.

@@ -20,6 +20,11 @@ func fetchFunds(ctx context.Context, cl grpc.ClientConnInterface, tenant, custom
 	return mapSlice(r.GetFunds(), FundTerms), err
 }
 
+// OpenFunds returns the wallets and contracts of an invoice that ends at a time.
+func OpenFunds(ctx context.Context, cl grpc.ClientConnInterface, tenant, customer nhi.ID, to int64) ([]invoice.Fund, error) {
+	return fetchFunds(ctx, cl, tenant[:], customer[:], &cretov1.OpenFunds{ToNs: to})
+}
+
 // FundTerms converts a wallet or contract from the API to the form that invoices record.
 func FundTerms(p *cretov1.Fund) invoice.Fund {
 	major := func(n uint64) price.Decimal { return price.Major(n, p.GetCurrency()) }

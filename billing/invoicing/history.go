@@ -43,9 +43,24 @@ type history struct {
 	final bool
 	zone  string            // the tenant's time zone, if known
 	rules map[string][]byte // TZif data by zone
+
+	reversed map[uint64]bool // the leaves that others take back
+}
+
+// checkReversed fails unless the history takes back each leaf that terms leave out.
+func (h *history) checkReversed(t *invoice.Terms) error {
+	for _, index := range t.Reversed {
+		if !h.reversed[index] {
+			return contradiction("leaf %d is not reversed", index)
+		}
+	}
+	return nil
 }
 
 func (h *history) add(leaf *verify.Leaf, payload []byte) {
+	if target, ok := invoice.TakenBack(leaf); ok && h.reversed != nil && leaf.Outcome.Code.Accepted() {
+		h.reversed[target] = true
+	}
 	if !IsRecord(leaf.Kind) || !leaf.Outcome.Code.Accepted() {
 		return
 	}

@@ -131,10 +131,11 @@ func absorbed(a, b *invoice.Invoice) string {
 }
 
 // periodsOf asks the cluster for the allowances of an invoice's log.
-// An issued invoice has those of its time: later invoices settle later subscription changes.
+// An issued invoice has those of its time: later invoices settle later subscription changes. One that
+// states what it knows needs none, because it also states its periods.
 func (s *Service) periodsOf(ctx context.Context, inv *invoice.Invoice) (list allowanceList, err error) {
 	h, _, err := Inputs(inv)
-	if err != nil {
+	if err != nil || inv.Terms.Known != 0 {
 		return list, err
 	}
 	who, err := nhi.ParseID(inv.Terms.Customer)
@@ -183,13 +184,6 @@ func withBilled(src Source, list allowanceList) (*invoice.Terms, error) {
 	}
 	list.setBilled(&terms, draft, log.from, own.from)
 	return &terms, nil
-}
-
-// LacksAllowances reports whether a draft would state some of the periods, and the invoice does not.
-// src needs no log.
-func LacksAllowances(src Source, periods []invoice.Allowance) bool {
-	missing, _ := missingAllowances(src, periods)
-	return len(missing) > 0
 }
 
 // missingAllowances returns the allowances that a draft would state, for the meters of which the

@@ -125,12 +125,23 @@ const maxNamed = 20
 // UnpricedUsage summarizes the billable usage that has no price. It returns "" if there is none.
 func UnpricedUsage(inv *invoice.Invoice, q Quantities) string {
 	var list []string
-	for _, u := range inv.Unpriced {
+	for _, u := range allUnpriced(inv) {
 		if u.Owed() {
 			list = append(list, q.unpriced(u))
 		}
 	}
 	return summarize(list)
+}
+
+// allUnpriced returns the usage without a price in an invoice's own time and in those that it restates.
+func allUnpriced(inv *invoice.Invoice) []invoice.Unknown {
+	list := slices.Clone(inv.Unpriced)
+	for _, r := range restatements(inv) {
+		if !r.Left {
+			list = append(list, r.Unpriced...)
+		}
+	}
+	return list
 }
 
 // unpricedUsage returns the usage without a price that stops the invoice.

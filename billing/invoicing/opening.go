@@ -2,6 +2,7 @@ package invoicing
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/creto-systems/creto/billing/invoice"
@@ -9,6 +10,14 @@ import (
 	"github.com/creto-systems/creto/meter/aggregate"
 	"github.com/creto-systems/creto/meter/price"
 )
+
+// SetOpening sets the opening state of a customer's terms, without the leaves in t.Without. It then
+// replaces those by t.Reversed, which has the ones of the log.
+func SetOpening(ctx context.Context, log Log, book *price.Book, meters []aggregate.Meter, t *invoice.Terms) (err error) {
+	t.Opening, err = opening(ctx, log, book, meters, t)
+	t.Reversed, t.Without = slices.DeleteFunc(slices.Clone(t.Without), func(index uint64) bool { return index < log.Header().A }), nil
+	return err
+}
 
 // opening computes the state of a book's recurring meters at the start of a log. It returns nil if
 // the book prices none. terms is nil for an invoice of the whole tenant.

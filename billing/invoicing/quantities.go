@@ -76,9 +76,9 @@ func (s *Service) readMeter(ctx context.Context, inv *invoice.Invoice, name stri
 	return m, err
 }
 
-// omitCosts takes the money that programs reported off a customer's invoice. A tenant's own meter with
+// OmitCosts takes the money that programs reported off a customer's invoice. A tenant's own meter with
 // such a name and another scale stays, as usage without a price.
-func (s *Service) omitCosts(ctx context.Context, inv *invoice.Invoice) error {
+func (s *Service) OmitCosts(ctx context.Context, inv *invoice.Invoice) error {
 	var costs []string
 	for _, u := range inv.Unpriced {
 		if _, ok := money.Currency(u.Meter); !ok || slices.Contains(costs, u.Meter) {

@@ -24,17 +24,19 @@ func (h *history) replay(ctx context.Context, inv *invoice.Invoice, period *veri
 		return newError(Invalid, "read invoice: customer: %w", err)
 	}
 	r := newReplica(period.Tenant, who, period.To, h.zone, h.rules)
-	// The invoice was drafted at an unknown time after its period, so any later state may be its own.
+	// Any state after the invoice's period, and after what it says it knows, may be its own.
 	var mismatch error
 	matched := false
 	compare := func() {
 		if !matched {
 			mismatch = h.compareFees(ctx, r, inv, period, done)
-			matched = mismatch == nil
+			if matched = mismatch == nil; matched && h.final {
+				done.restated = h.compareRestated(ctx, r, inv)
+			}
 		}
 	}
 	for _, rec := range h.records {
-		if rec.time >= period.To {
+		if rec.time >= period.To && rec.index >= inv.Terms.Known {
 			compare()
 		}
 		if err := r.apply(rec); err != nil && h.final {
@@ -50,6 +52,19 @@ func (h *history) replay(ctx context.Context, inv *invoice.Invoice, period *veri
 	return h.compareFunds(ctx, r, inv, period, done)
 }
 
+// compareRestated returns the restatements whose plans agree with the records. The others need not be
+// wrong: a month keeps its time zone, and one from before release 0.8 its included units.
+func (h *history) compareRestated(ctx context.Context, r *replica, inv *invoice.Invoice) map[int]bool {
+	agree := make(map[int]bool)
+	for i, x := range inv.Terms.Restated {
+		earlier := x.Inputs(inv.Tenant)
+		earlier.Currency = inv.Currency
+		period, _, err := Inputs(earlier)
+		agree[i] = x.Terms != nil && err == nil && h.compareFees(ctx, r, earlier, period, new(checked)) == nil
+	}
+	return agree
+}
+
 func (h *history) compareFees(ctx context.Context, r *replica, inv *invoice.Invoice, period *verify.CompletenessHeader, done *checked) error {
 	stated, want := inv.Terms, new(invoice.Terms)
 	var until int64
@@ -60,7 +75,7 @@ func (h *history) compareFees(ctx context.Context, r *replica, inv *invoice.Invo
 		}
 		until, want.Billed = t.UnixNano(), &invoice.Billed{From: stated.Billed.From, To: stated.Billed.To, Interim: stated.Billed.Interim}
 	}
-	if err := New(Config{}).addFees(ctx, r.conn, period, r.customer, until, nil, inv.Currency, want); err != nil {
+	if err := AddFees(ctx, r.conn, period, r.customer, until, inv.Currency, want); err != nil {
 		return contradiction("%w", err)
 	}
 	fees := slices.DeleteFunc(slices.Clone(stated.Fees), func(f invoice.Fee) bool {

@@ -109,7 +109,7 @@ func TestRerate(t *testing.T) {
 	src := testSource(t)
 	for _, tt := range []struct{ price, credit, charge string }{{"0.01", "", ""}, {"0.005", "5.95", ""}, {"0.02", "", "10"}} {
 		src.Book = testBook(t, tt.price)
-		c, err := New(Config{}).Rerate(t.Context(), RerateRequest{Source: src})
+		c, err := New(Config{}).Rerate(t.Context(), src)
 		if err != nil || c.Credit != tt.credit || c.Charge != tt.charge {
 			t.Errorf("got %+v, %v; want %+v", c, err, tt)
 		}

@@ -30,7 +30,7 @@ const maxSources = 1000
 func (s *Service) fetchTerms(ctx context.Context, req *DraftRequest, meters []aggregate.Meter) (*invoice.Terms, error) {
 	customer, book := *req.Customer, req.Book
 	h := req.Log.Header()
-	used, err := sourcesOf(ctx, req.Log, book, meters)
+	used, err := SourcesOf(ctx, req.Log, book, meters)
 	if err != nil {
 		return nil, err
 	}
@@ -77,19 +77,24 @@ func (s *Service) fetchTerms(ctx context.Context, req *DraftRequest, meters []ag
 		if last != nil {
 			t.Billed = &invoice.Billed{From: rfc3339(h.From), To: rfc3339(until), Interim: last.GetInterim()}
 		}
-		if t.Funds, err = fetchFunds(ctx, cl, h.Tenant[:], customer[:], &cretov1.OpenFunds{ToNs: h.To}); err != nil {
+		earlier, err := s.fetchEarlier(ctx, cl, req, cmp.Or(until, h.From))
+		if err != nil {
+			return err
+		}
+		t.Known, t.Without, t.Restated, t.Shifts = earlier.Known, earlier.Reversed, earlier.Restated, earlier.Shifts
+		if t.Funds, err = OpenFunds(ctx, cl, h.Tenant, customer, h.To); err != nil {
 			return err
 		}
 		hash := book.Hash()
 		if err := s.addFees(ctx, cl, h, customer, until, hash[:], book.Currency, t); err != nil {
 			return err
 		}
-		return addAllowances(ctx, cl, h, customer, until, book, meters, t)
+		return StateAllowances(t, book, meters, earlier.Allowances, earlier.Billed, h.From, until, h.To)
 	})
 }
 
-// sourcesOf returns where the usage of a log comes from.
-func sourcesOf(ctx context.Context, log Log, book *price.Book, meters []aggregate.Meter) (*invoice.Sources, error) {
+// SourcesOf returns where the usage of a log comes from.
+func SourcesOf(ctx context.Context, log Log, book *price.Book, meters []aggregate.Meter) (*invoice.Sources, error) {
 	draft, err := newDraft(book, meters, nil)
 	if err != nil {
 		return nil, err
@@ -183,6 +188,12 @@ func feeText(name string, amount uint64, refund bool, currency string) (line, wh
 		return name + refundSuffix, "-" + FormatMoney(amount, currency)
 	}
 	return name, FormatMoney(amount, currency)
+}
+
+// AddFees adds to terms what a customer's subscriptions cost and include in a log. until is the end of
+// t.Billed, or 0.
+func AddFees(ctx context.Context, cl grpc.ClientConnInterface, h *verify.CompletenessHeader, customer nhi.ID, until int64, currency string, t *invoice.Terms) error {
+	return New(Config{}).addFees(ctx, cl, h, customer, until, nil, currency, t)
 }
 
 // addFees adds what the customer's subscriptions cost, and what they include. If earlier invoices have billed the log's time until some moment,

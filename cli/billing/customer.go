@@ -457,7 +457,7 @@ func newCustomerAssignCmd(env *cmdenv.Env) *cobra.Command {
 Earlier usage stays in the holding account and is billed to the subscription's customer.
 
 Use --instead-of to correct a wrong assignment: all of the ID's usage moves to the new subscription.
-Issued invoices do not change; "creto invoice rerate --payers" computes the corrections.`,
+Each customer's next invoice bills or refunds the usage of months that are already invoiced.`,
 		Example: "  creto customer assign DIGEST SUBSCRIPTION\n  creto customer assign DIGEST SUBSCRIPTION --instead-of Acme", Args: cmdenv.ExactArgs("DIGEST", "SUBSCRIPTION"),
 		RunE: func(c *cobra.Command, args []string) error {
 			var b kind.AssignBody

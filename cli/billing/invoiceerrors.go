@@ -49,21 +49,20 @@ func warnOfIssued(ctx context.Context, env *cmdenv.Env, cl *creto.Client, tenant
 const reviewTimeout = 5 * time.Second
 
 const (
-	adjustHint = "pass the earlier invoice and its inputs with --adjust INVOICE,EVIDENCE or --adjust INVOICE,LOG[,BOOK], to `creto invoice make` or `verify`"
+	adjustHint = "pass the earlier invoice and its inputs with --adjust INVOICE,EVIDENCE or --adjust INVOICE,LOG[,BOOK]"
 	rerateHint = "to bill it later, run `creto invoice rerate` with a book that prices it, and pass the result to `creto invoice make --add`"
 )
 
 // invoiceHints tells the user how to resolve each kind of error or warning.
 var invoiceHints = map[invoicing.Code][]string{
-	invoicing.Offline:            {"pass --addr HOST:PORT or --ready FILE, or set CRETO_ADDR"},
-	invoicing.NoCustomer:         {"create the invoice with `creto invoice make --customer CUSTOMER`"},
-	invoicing.MultipleMonths:     {"if the whole log is one agreed billing period, pass --one-period"},
-	invoicing.MissingAdjustment:  {adjustHint, "or refund all of it with a credit note and pass --leave-reversed, which returns nothing to a wallet or contract"},
-	invoicing.NeedlessAdjustment: {"remove it from --adjust: usage reversed within the log's period is deducted automatically"},
-	invoicing.UnknownInvoice:     {"list the issued invoices with `creto invoice list --customer CUSTOMER`"},
-	invoicing.WrongSource:        {"pass its price book too: --adjust INVOICE,LOG,BOOK"},
-	invoicing.IsPreview:          {"bill a period that has ended: pass --period to `creto invoice run`, or --to or --log to `creto invoice make`"},
-	invoicing.NoSalt:             {"run `creto invoice make` again"},
+	invoicing.Offline:           {"pass --addr HOST:PORT or --ready FILE, or set CRETO_ADDR"},
+	invoicing.NoCustomer:        {"create the invoice with `creto invoice make --customer CUSTOMER`"},
+	invoicing.MultipleMonths:    {"if the whole log is one agreed billing period, pass --one-period"},
+	invoicing.MissingAdjustment: {"to bill and refund nothing for earlier months, pass --leave-reversed; settle the difference with `creto invoice credit` or `creto invoice make --add`"},
+	invoicing.AlreadyBilled:     {"to give the period an invoice of its own, first void the later one"},
+	invoicing.WrongSource:       {"pass its price book too: --adjust INVOICE,LOG,BOOK"},
+	invoicing.IsPreview:         {"bill a period that has ended: pass --period to `creto invoice run`, or --to or --log to `creto invoice make`"},
+	invoicing.NoSalt:            {"run `creto invoice make` again"},
 	invoicing.Unpriced: {
 		"add a matching charge to the book; publish and approve it; then compute the invoice again",
 		"or pass --leave-unpriced to issue the invoice without this usage; " + rerateHint,
@@ -83,15 +82,12 @@ var invoiceHints = map[invoicing.Code][]string{
 	invoicing.MissingGlyph:        {strings.TrimPrefix(fontHint, "hint: ")},
 	invoicing.NoPayer:             {"find it with `creto customer unassigned` and `creto customer payer`"},
 	invoicing.BookNotInForce:      {"`creto price books` lists the books; `creto price publish` and `creto price approve` activate one"},
-	invoicing.AlreadyCredited:     {"if they cover all of it, remove it from --adjust and pass --leave-reversed; if they cover a remainder, do not refund that again"},
+	invoicing.AlreadyCredited:     {"if they have refunded the same usage, pass --leave-reversed"},
 	invoicing.UncheckedAdjustment: {adjustHint},
-	invoicing.ExcessAdjustment:    {"once this invoice is issued, refund the remainder and its tax with `creto invoice credit`, on one or more of the customer's invoices"},
-	invoicing.SettledFund:         {"restore credit with `creto wallet create`, or bill a true-up with --add"},
 	invoicing.WrongIncluded: {
 		"the issuer corrects it with `creto invoice void NUMBER --reason TEXT`, and bills the period again with `creto invoice run --period MONTH --issue`",
 		"if it is paid, see \"Invoices by calendar month\" in docs/reference/billing.md",
 	},
-	invoicing.UnsettledChange:   {"if it is paid, or its usage is gone, bill the difference with `creto invoice make --add`, or refund it with `creto invoice credit`"},
 	invoicing.UncheckedIncluded: {"the issuer gets the exact figure from `creto invoice verify` with a connection to the cluster"},
 }
 

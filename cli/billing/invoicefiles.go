@@ -81,7 +81,7 @@ func (f *sourceFlags) read(ctx context.Context, env *cmdenv.Env, path string) (s
 	return src, log, err
 }
 
-const adjustUsage = "`INVOICE,LOG[,BOOK]` files of an earlier invoice whose usage this period reverses; BOOK defaults to --book, and LOG can be its evidence file (repeatable)"
+const adjustUsage = "`INVOICE,LOG[,BOOK]` files of an earlier invoice that an invoice from release 0.8 or before adjusts; BOOK defaults to --book, and LOG can be its evidence file (repeatable)"
 
 // readEarlier loads the files that --adjust names. done closes them.
 func readEarlier(env *cmdenv.Env, values []string, defaultBook *price.Book) (list []invoicing.Source, done func(), err error) {

@@ -97,8 +97,8 @@ func newInvoiceIssueCmd(env *cmdenv.Env) *cobra.Command {
 are written to the file. Issuing the same file again keeps its number.
 
 The price book must be in force for the period, and the period must not overlap another invoice for
-the customer. Wallets and contracts are drawn down in the same step; if one has changed since the
-draft, run "creto invoice make" again.
+the customer. Wallets and contracts are drawn down in the same step. If one has changed since the
+draft, or the customer was issued another invoice, run "creto invoice make" again.
 
 An invoice with unpriced usage is refused, because no later invoice would bill that usage. Pass
 --leave-unpriced to issue it anyway; "creto invoice rerate" computes what to add later.
@@ -220,7 +220,10 @@ func newInvoiceCreditCmd(env *cmdenv.Env) *cobra.Command {
 	c := &cobra.Command{
 		Use: "credit NUMBER", Short: "Issue a credit note",
 		Long: `Issue a numbered credit note for part or all of an invoice. An invoice's credit notes cannot exceed
-its total. A credit note moves no money: refund a collected invoice in Stripe.`,
+its total. A credit note moves no money: refund a collected invoice in Stripe.
+
+A credit note is in addition to what later invoices refund for reversed usage. With --usage, it is
+that refund: reversing the usage then returns only what exceeds the note.`,
 		Example: "  creto invoice credit INV-000007 --amount 4.20 --reason 'a day without service' --as ada", Args: cmdenv.ExactArgs("NUMBER"),
 		RunE: func(c *cobra.Command, args []string) error {
 			b.Invoice = args[0]
@@ -232,12 +235,13 @@ its total. A credit note moves no money: refund a collected invoice in Stripe.`,
 				if err != nil {
 					return invoiceError(err)
 				}
-				return env.PrintObject(creditRow{note.Number, b.Invoice, note.Amount, b.Reason, cmdenv.Instant(note.Issued)})
+				return env.PrintObject(creditRow{note.Number, b.Invoice, note.Amount, note.Reason, cmdenv.Instant(note.Issued)})
 			})
 		},
 	}
 	c.Flags().StringVar(&b.Amount, "amount", "", "amount in the invoice's currency")
 	c.Flags().StringVar(&b.Reason, "reason", "", "reason; stored permanently, so omit personal data")
+	c.Flags().BoolVar(&b.Usage, "usage", false, "the note refunds usage that is reversed, or will be")
 	c.Flags().StringVar(&b.Series, "series", "", "number prefix (default "+kind.CreditSeries+")")
 	return c
 }

@@ -29,7 +29,7 @@ type makeOptions struct {
 	sourceFlags
 	from, to, out      string
 	customer           string
-	taxes, add, adjust []string
+	taxes, add         []string
 	discounts          []string
 	taxHook            string
 	interim, onePeriod bool
@@ -56,7 +56,7 @@ of the customer's plan or the only active one.`,
 				return exit.UsageError(errors.New("--book is required"), "pass a price book file or the ID of a stored book; `creto price import` creates one")
 			}
 			if o.leaveLost && !o.onCluster() {
-				return exit.UsageError(errors.New("--leave-lost requires --customer, and cannot be used with --log or --adjust"))
+				return exit.UsageError(errors.New("--leave-lost requires --customer, and cannot be used with --log"))
 			}
 			if o.log == "" {
 				return previewInvoice(c.Context(), env, o)
@@ -79,7 +79,6 @@ of the customer's plan or the only active one.`,
 	f.BoolVar(&o.interim, "interim", false, "with --customer: bill part of a period and defer end-of-period charges to its last invoice")
 	f.BoolVar(&o.onePeriod, "one-period", false, "treat the log as one billing period with one set of tiers, even if it spans months")
 	f.StringArrayVar(&o.add, "add", nil, "with --customer: extra line as NAME=AMOUNT, before tax (repeatable)")
-	f.StringArrayVar(&o.adjust, "adjust", nil, "with --customer: "+adjustUsage)
 	f.StringVar(&o.details.Number, "number", "", "invoice number")
 	f.StringVar(&o.details.Buyer, "buyer", "", "buyer (default: the customer's name, address and tax ID)")
 	f.StringVar(&o.details.Issued, "issued", "", "invoice date")
@@ -91,7 +90,7 @@ func (o *makeOptions) registerTerms(c *cobra.Command) {
 	f := c.Flags()
 	f.StringArrayVar(&o.taxes, "tax", nil, "tax as NAME=PERCENT, such as VAT=19, or none (repeatable; default: as on the customer's last invoice)")
 	f.StringVar(&o.taxHook, "tax-hook", "", "`program` that reads the invoice as JSON and prints the taxes to add: "+taxExample)
-	f.BoolVar(&o.leaveReversed, "leave-reversed", false, "continue without an adjustment for reversed usage from an earlier period")
+	f.BoolVar(&o.leaveReversed, "leave-reversed", false, "bill and refund nothing for earlier months, such as reversed usage; no later invoice does")
 	f.BoolVar(&o.leaveLost, "leave-lost", false, "bill a customer without the events that the archive has lost, and say so on the invoice")
 	f.StringVar(&o.details.Seller, "seller", "", "seller's name and address")
 	f.StringVar(&o.details.Due, "due", "", "due date")
@@ -102,7 +101,7 @@ func (o *makeOptions) registerTerms(c *cobra.Command) {
 func (o *makeOptions) keepsTaxes() bool { return len(o.taxes) == 0 && o.taxHook == "" }
 
 // onCluster reports whether the cluster can compute the invoice.
-func (o *makeOptions) onCluster() bool { return o.customer != "" && o.log == "" && len(o.adjust) == 0 }
+func (o *makeOptions) onCluster() bool { return o.customer != "" && o.log == "" }
 
 // previewInvoice has the cluster compute a customer's invoice. Otherwise, or if the caller's role
 // does not allow that, it fetches the period into a temporary file.
@@ -208,16 +207,11 @@ func makeInvoice(ctx context.Context, env *cmdenv.Env, o makeOptions) error {
 	if err != nil {
 		return err
 	}
-	earlier, closeEarlier, err := readEarlier(env, o.adjust, req.Book)
-	if err != nil {
-		return err
-	}
-	defer closeEarlier()
 	log, err := openLog(env, o.log)
 	if err != nil {
 		return err
 	}
-	req.Log, req.Earlier = log, earlier
+	req.Log = log
 	inv, err := newInvoicing(env).Draft(ctx, req)
 	if err != nil {
 		return invoiceError(err)

@@ -27,43 +27,34 @@ func (v rerateView) QuietID() string { return v.Changes[len(v.Changes)-1].Differ
 
 func newInvoiceRerateCmd(env *cmdenv.Env) *cobra.Command {
 	var files sourceFlags
-	var payers bool
 	c := &cobra.Command{
 		Use: "rerate INVOICE", Short: "Reprice an invoice and compute the correction",
 		Long: `Price an invoice's usage with another book. Nothing is changed. The command prints how to settle the
 difference: a credit note if the invoice was too high, or a line on the next invoice if it was too
-low.
-
-With --payers, usage is attributed by the ledger's current assignments and existing credit notes are
-deducted. Run it for both customers after "creto customer assign --instead-of".`,
-		Example: "  creto invoice rerate november.json --log november.creto-complete --book corrected.yaml --trust trust.txt\n" +
-			"  creto invoice rerate november.json --log november.creto-complete --book prices.yaml --payers", Args: cmdenv.ExactArgs("INVOICE"),
+low.`,
+		Example: "  creto invoice rerate november.json --log november.creto-complete --book corrected.yaml --trust trust.txt", Args: cmdenv.ExactArgs("INVOICE"),
 		RunE: func(c *cobra.Command, args []string) error {
-			if files.book == "" && !payers {
+			if files.book == "" {
 				return exit.UsageError(errors.New("--log and --book are required"), "--book names the corrected prices")
 			}
 			src, _, err := files.read(c.Context(), env, args[0])
 			if err != nil {
 				return err
 			}
-			r, err := newInvoicing(env).Rerate(c.Context(), invoicing.RerateRequest{Source: src, RefreshPayers: payers})
+			r, err := newInvoicing(env).Rerate(c.Context(), src)
 			if err != nil {
 				return invoiceError(err)
 			}
-			reason := "corrected prices"
-			if payers {
-				reason = "corrected usage"
-			}
-			return printCorrection(env, src.Invoice.Details.Number, reason, r)
+			return printCorrection(env, src.Invoice.Details.Number, r)
 		},
 	}
 	files.register(c)
-	c.Flags().BoolVar(&payers, "payers", false, "use the current assignment of usage to customers")
-	return cmdenv.NoDiscoveryIf(c, func([]string) bool { return !payers })
+	return cmdenv.NoDiscovery(c)
 }
 
 // printCorrection prints the differences and the command that settles them.
-func printCorrection(env *cmdenv.Env, number, reason string, r *invoicing.Correction) error {
+func printCorrection(env *cmdenv.Env, number string, r *invoicing.Correction) error {
+	const reason = "corrected prices"
 	v := rerateView{Invoice: number, Book: r.BookSHA256, Changes: r.Changes, Credit: r.Credit}
 	number = cmp.Or(number, "NUMBER")
 	for _, c := range r.Changes {

@@ -30,8 +30,7 @@ func newUsageReverseCmd(env *cmdenv.Env) *cobra.Command {
 		Use: "reverse INDEX", Short: "Reverse an incorrect usage event",
 		Long: `Reverse the usage event at log index INDEX. An event is reversed in full and only once; both
 entries stay in the log. The usage is removed from totals, meters and costs, and returned to the
-quotas of its period. If that period has ended, the customer's next invoice gets an adjustment
-("creto invoice make --adjust").
+quotas of its period. If the usage is already invoiced, the customer's next invoice refunds it.
 
 To correct an amount, reverse the event and record the right amount under a new ID.
 

@@ -217,4 +217,8 @@ const (
 	PackageRunners       = V9 // a tool call that can download an unrelated package has the effect other-task
 	RepositoryProperties = V9 // a tool call that changes custom properties on GitHub has the effect git-force-push
 	RaisesByToken        = V9 // a limit that a token sets keeps its temporary raises
+
+	Restatements   = V9 // an invoice bills uninvoiced months, and can take back credit that has rolled over
+	CustomerCredit = V9 // a negative total reduces the amount due on the customer's later invoices
+	TrialEnds      = V9 // in a trial, a change for the end of the period takes effect at the trial's end
 )

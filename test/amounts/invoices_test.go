@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"math/big"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/creto-systems/creto/billing/invoice"
@@ -16,8 +15,6 @@ type bill struct {
 	from, to time.Time
 	interim  bool
 	issued   *invoice.Invoice
-	replaces bool // a void invoice
-	advised  bool // a warning says to bill it again
 }
 
 // invoice issues the invoices of the months that have ended.
@@ -45,47 +42,30 @@ func (r *run) issue(to time.Time, interim bool) bool {
 	return r.send(x)
 }
 
-// send issues an invoice, and notes the others that its warnings name.
+// send issues an invoice, and notes what it has.
 func (r *run) send(x *bill) bool {
 	var draft json.RawMessage
 	if len(r.recorded) > 0 {
 		draft, r.recorded = r.recorded[0], r.recorded[1:]
 	}
-	inv, warnings := r.p.issue(x.from, x.to, x.interim, draft)
-	x.issued, x.advised = inv, false
-	for _, w := range warnings {
-		if w.GetCode() != "unsettled_change" {
-			continue
-		}
-		i := slices.IndexFunc(r.bills, func(y *bill) bool {
-			return y.issued != nil && y.from.Compare(x.from) >= 0 && strings.Contains(w.GetMessage(), "void "+y.issued.Details.Number+" and")
-		})
-		if i < 0 || !x.replaces {
-			panic(w.GetMessage())
-		}
-		r.bills[i].advised = true
-	}
-	if inv == nil {
+	inv := r.p.issue(x.from, x.to, x.interim, draft)
+	if x.issued = inv; inv == nil {
 		return false
 	}
-	for _, f := range inv.Terms.Fees {
-		if strings.Contains(f.Name, "backdated") {
-			r.seen["fee of a backdated subscription"]++
-		}
-		if strings.Contains(f.Name, "already settled") {
+	for _, y := range inv.Terms.Restated {
+		switch {
+		case y.Terms == nil:
 			r.seen["change taken back"]++
-		} else if strings.Contains(f.Name, "subscription change") {
-			r.seen[map[bool]string{true: "refund after a change", false: "charge after a change"}[number(f.Price).Sign() < 0]]++
+		case y.Invoice == "":
+			r.seen["month without an invoice"]++
+		case y.Amount().Sign() < 0:
+			r.seen["refund"]++
+		case y.Amount().Sign() > 0:
+			r.seen["late charge"]++
 		}
-		if strings.HasSuffix(f.Name, invoice.RestatedSuffix) {
-			r.seen["reversal that alters later overage"]++
-		}
-		if f.Adjusts != nil && len(f.Adjusts.Used) > 0 {
-			r.seen["adjustment of an allowance"]++
-		}
-		if f.Adjusts != nil && len(f.Adjusts.Allowances) > 0 {
-			r.seen["adjustment of an invoice by calendar month"]++
-		}
+	}
+	if len(inv.Terms.Shifts) > 0 {
+		r.seen["shift of a fund"]++
 	}
 	for _, a := range inv.Terms.Allowances {
 		if !a.Used.IsZero() {
@@ -108,22 +88,17 @@ func (r *run) voidAndBill(a, b int) bool {
 	return true
 }
 
-// replace voids an invoice and those that continue it or its balances, and bills their time again. It
-// then does the same with those that the warnings name.
+// replace voids an invoice and those that continue it or its balances, and bills their time again.
 func (r *run) replace(x *bill) {
 	list := slices.DeleteFunc(slices.Clone(r.bills), func(y *bill) bool {
 		return y.issued == nil || !y.from.Equal(x.from) && !r.hasFund() || y.to.Before(x.to)
 	})
 	for _, y := range slices.Backward(list) {
 		r.p.accepted(r.p.Submit(r.p.Event(r.p.ada, kind.InvoiceVoid, kind.MoveBody{Number: y.issued.Details.Number, Reason: "wrong address"}))[0])
-		y.issued, y.replaces = nil, true
+		y.issued = nil
 	}
 	for _, y := range list {
 		r.send(y)
-	}
-	if i := slices.IndexFunc(r.bills, func(y *bill) bool { return y.advised }); i >= 0 {
-		r.seen["invoice replaced after a warning"]++
-		r.replace(r.bills[i])
 	}
 }
 
@@ -142,7 +117,7 @@ func (r *run) billed() *big.Rat {
 		}
 		sum.Add(sum, number(x.issued.Total))
 		for _, f := range x.issued.Terms.Fees {
-			if f.Adjusts != nil { // what it cannot take off its invoice is for a credit note
+			if f.Adjusts != nil { // what one of release 0.8 cannot take off its invoice is for a credit note
 				sum.Add(sum, new(big.Rat).Sub(number(f.Price), number(f.Amount)))
 			}
 		}

@@ -221,6 +221,16 @@ func shrink(t *testing.T, steps []step, found *mismatch) ([]step, *mismatch) {
 	return steps, found
 }
 
+// seeds returns the first n seeds, or new ones for as long as CRETO_AMOUNTS_FOR says.
+func seeds(n uint64) (first uint64, more func(seed uint64) bool) {
+	text := os.Getenv("CRETO_AMOUNTS_FOR")
+	if text == "" {
+		return 1, func(seed uint64) bool { return seed <= n }
+	}
+	end := time.Now().Add(must(time.ParseDuration(text)))
+	return uint64(time.Now().UnixNano()), func(uint64) bool { return time.Now().Before(end) }
+}
+
 // TestAmountsFollowTheModel runs fixed seeds. CRETO_AMOUNTS_FOR=20m runs new ones for that long.
 func TestAmountsFollowTheModel(t *testing.T) {
 	lane.Volume(t)
@@ -229,11 +239,7 @@ func TestAmountsFollowTheModel(t *testing.T) {
 			t.Fatalf("the oracle has no rule for the aggregation %s", a)
 		}
 	}
-	first, more := uint64(1), func(seed uint64) bool { return seed <= 24 }
-	if text := os.Getenv("CRETO_AMOUNTS_FOR"); text != "" {
-		end := time.Now().Add(must(time.ParseDuration(text)))
-		first, more = uint64(time.Now().UnixNano()), func(uint64) bool { return time.Now().Before(end) }
-	}
+	first, more := seeds(24)
 	seen, seed := map[string]int{}, first
 	for _, steps := range regressions {
 		if found := play(t, steps, "", map[string]int{}); found != nil {
@@ -250,9 +256,8 @@ func TestAmountsFollowTheModel(t *testing.T) {
 	}
 	t.Logf("%d sequences from seed %d exercised %v", 5*(seed-first), first, seen)
 	wanted := []string{
-		"repeat after eviction", "allowance on two invoices", "adjustment of an allowance", "call across an approval", "budget adjustment", "no access",
-		"charge after a change", "refund after a change", "fee of a backdated subscription", "change taken back", "invoice replaced after a warning",
-		"subscription with a trial", "reversal that alters later overage",
+		"repeat after eviction", "allowance on two invoices", "call across an approval", "budget adjustment", "no access",
+		"late charge", "refund", "change taken back", "subscription with a trial", "shift of a fund",
 	}
 	for _, a := range actions {
 		wanted = append(wanted, a.name)

@@ -239,11 +239,15 @@ func (p *product) evict() (evicted uint64) {
 }
 
 func (p *product) issueEvent(ctx context.Context, body, document []byte) (*cretov1.Result, error) {
-	event, addendum := p.Event(p.Authority, kind.InvoiceIssue, body), nhi.Addendum{Data: document}
-	event.Event.Addenda = []nhi.Digest{nhi.AddendumDigest(addendum)}
-	if err := p.invoices.Screen(ctx, event.Event, []nhi.Addendum{addendum}); err != nil {
+	if err := p.invoices.Screen(ctx, &nhi.Event{Tenant: p.Tenant, Kind: kind.InvoiceIssue, Body: body}, []nhi.Addendum{{Data: document}}); err != nil {
 		return nil, err
 	}
+	return p.commitInvoice(body, document)
+}
+
+func (p *product) commitInvoice(body, document []byte) (*cretov1.Result, error) {
+	event, addendum := p.Event(p.Authority, kind.InvoiceIssue, body), nhi.Addendum{Data: document}
+	event.Event.Addenda = []nhi.Digest{nhi.AddendumDigest(addendum)}
 	sealed := must(keyring.SealAddendum(p.kek, ledgertest.Random("seal"), p.LedgerID, p.Tenant, addendum))
 	r := p.SubmitCommand(&ledger.Command{
 		Tenant: p.Tenant, Envelopes: [][]byte{p.Sign(event)}, Verdicts: p.Verdicts(p.Tenant, 1), Addenda: []ledger.SealedAddenda{{Sealed: []keyring.SealedAddendum{sealed}}},
@@ -256,7 +260,7 @@ func (p *product) issueEvent(ctx context.Context, body, document []byte) (*creto
 
 // issue issues the customer's invoice, and verifies it offline. It returns nil if there is nothing to bill.
 // With a recorded draft, it issues that in place of the current one.
-func (p *product) issue(from, to time.Time, interim bool, recorded json.RawMessage) (*invoice.Invoice, []*cretov1.InvoiceProblem) {
+func (p *product) issue(from, to time.Time, interim bool, recorded json.RawMessage) *invoice.Invoice {
 	ctx := p.T.Context()
 	client := cretov1.NewInvoiceServiceClient(p.conn)
 	call := client.IssueInvoice
@@ -269,13 +273,22 @@ func (p *product) issue(from, to time.Time, interim bool, recorded json.RawMessa
 			BookId: "sales", FromNs: new(from.UnixNano()), ToNs: to.UnixNano(), Interim: interim, LeaveUnpriced: true,
 		},
 	}))
-	if r.GetNothingToBill() {
-		return nil, r.GetWarnings()
-	}
-	inv := must(invoicing.Parse([]byte(r.GetDocument())))
-	if recorded != nil {
+	var inv *invoice.Invoice
+	switch {
+	case string(recorded) == "null" || recorded == nil && r.GetNothingToBill():
+		return nil
+	case recorded != nil:
 		inv = p.issueRecorded(recorded)
+	default:
+		inv = must(invoicing.Parse([]byte(r.GetDocument())))
 	}
+	p.verify(inv)
+	return inv
+}
+
+// verify checks an invoice offline against its evidence.
+func (p *product) verify(inv *invoice.Invoice) {
+	ctx := p.T.Context()
 	var file []byte
 	problems := must(invoicing.FetchEvidence(ctx, p.conn, invoicing.EvidenceRequest{
 		Tenant: p.Tenant, Invoices: []*invoice.Invoice{inv}, Progress: func(uint64, uint64) {},
@@ -283,7 +296,6 @@ func (p *product) issue(from, to time.Time, interim bool, recorded json.RawMessa
 	}))
 	e := must(invoicing.OpenEvidence(bytes.NewReader(must(file, problems[0])), inv, p.Trust()))
 	must(invoicing.New(invoicing.Config{}).Check(ctx, invoicing.Source{Invoice: inv, Log: e, Book: e.Book}, nil))
-	return inv, r.GetWarnings()
 }
 
 type entitlement struct {

@@ -21,7 +21,7 @@ var storedInvoices = step{action: "stored invoices"}
 func (p *product) issueRecorded(draft json.RawMessage) *invoice.Invoice {
 	inv := must(invoicing.Parse(draft))
 	body := must(invoicing.IssueRequest{Invoice: inv, LeaveUnpriced: true}.Body())
-	done := must(p.issueEvent(p.T.Context(), must(body.Encode()), invoicing.Pack(inv)))
+	done := must(p.commitInvoice(must(body.Encode()), invoicing.Pack(inv)))
 	invoicing.SetIssued(inv, must(invoicing.RecordOf(body, done.Detail, done.Index, done.TimeNs)))
 	return inv
 }

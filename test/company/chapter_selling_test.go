@@ -41,9 +41,11 @@ func serviceIsSold(t *testing.T, c *company) {
 
 	token := strings.TrimSpace(readFile(t, admin.path("scanner-token")))
 	scanner := modelClient{transport: c.transport, url: c.url + "/v1", key: token}
-	scan := func(id string, pages int) {
+	scan := func(id string, pages int) (index string) {
 		event := object{"specversion": "1.0", "source": "scanner", "id": id, "type": "scan", "subject": "cus_7", "data": object{"pages": pages}}
-		scanner.post(t, "/events", event).want(t, http.StatusOK, `"accepted"`)
+		answer := scanner.post(t, "/events", event)
+		answer.want(t, http.StatusOK, `"accepted"`)
+		return find(t, answer.body, `"index": *"?(\d+)`)
 	}
 	finance.login(t)
 	before := readCosts(t, finance)
@@ -53,7 +55,7 @@ func serviceIsSold(t *testing.T, c *company) {
 	scan("first", 1000)
 	scan("first", 1000)
 	find(t, admin.creto(t, invoice...), `(?m)^total +49\.00$`)
-	scan("second", 250)
+	wrong := scan("second", 250)
 
 	after := readCosts(t, finance)
 	if after.report != before.report {
@@ -65,7 +67,7 @@ func serviceIsSold(t *testing.T, c *company) {
 	find(t, finance.creto(t, "usage", "cost", "--book", "scanning"), `(?m)^25\.00 USD$`)
 
 	to := time.Now().UTC().Format(time.RFC3339Nano)
-	admin.creto(t, append(invoice, "--to", to, "--tax", "VAT=19", "--out", "initech.json")...)
+	admin.creto(t, append(invoice, "--to", to, "--interim", "--tax", "VAT=19", "--out", "initech.json")...)
 	admin.change(t, "invoice issue initech.json", "|Total|64.26 USD|")
 	customer := c.newShell("initech")
 	admin.creto(t, "invoice", "download", "initech.json", "--out", customer.home)
@@ -73,6 +75,15 @@ func serviceIsSold(t *testing.T, c *company) {
 	customer.write(t, "trust.txt", readFile(t, c.operator.path("cluster/trust.txt")))
 	report := customer.creto(t, "invoice", "verify", "INV-000001.json", "--trust", "trust.txt")
 	find(t, report, `(?s)\nnet +54\.00\ntotal +64\.26\n.*\nverdict +pass\n`)
+
+	// The second scan was a mistake. The next invoice refunds it, and the customer can check that too.
+	admin.loginAs(t, "tenant-admin")
+	admin.change(t, "usage reverse "+wrong+" --reason mistake")
+	admin.creto(t, append(invoice, "--to", time.Now().UTC().Format(time.RFC3339Nano), "--out", "refund.json")...)
+	admin.change(t, "invoice issue refund.json", "reversed usage of INV-000001|-5.00 USD|")
+	admin.creto(t, "invoice", "download", "refund.json", "--out", customer.home)
+	admin.creto(t, "logout")
+	find(t, customer.creto(t, "invoice", "verify", "INV-000002.json", "--trust", "trust.txt"), `(?s)\nnet +-5\.00\ntotal +-5\.95\n.*\nverdict +pass\n`)
 }
 
 // publishSellingPrices activates a book that does not state its kind yet. The admin proposes it, and

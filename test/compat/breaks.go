@@ -46,6 +46,18 @@ var Breaks = []Break{
 	script(unpricedCost, "cost_rollups.txt", "1000\nexec creto usage cost", "1000\nexit 9 creto usage cost"),
 	script(unpricedCost, "cost_rollups.txt", "bot\nexec creto usage cost", "bot\nexit 9 creto usage cost"),
 	script(unpricedCost, "reverse.txt", "exec creto usage cost", "exit 9 creto usage cost"),
+	script(restating, "reverse.txt", "exit 1 creto invoice make --customer $ACME --one-period --log second.creto-complete --book prices.yaml\nstderr 'reverses usage of invoice INV-000001'\n", ""),
+	script(restating, "reverse.txt", "exit 1 creto invoice make --customer $BOLT --one-period --log second.creto-complete --book prices.yaml --adjust first.json,first.creto-complete\nstderr 'not issued to this customer'\n", ""),
+	script(restating, "reverse.txt", " --adjust first.json,first.creto-complete --out second.json", " --out second.json"),
+	script(restating, "reverse.txt", "stderr 'INV-000001\" is not checked'\nexec creto invoice verify second.json --log second.creto-complete --book prices.yaml --adjust first.json,first.creto-complete\n! stderr 'not checked'\n", "stdout 'line \"reversed usage of INV-000001\" \\(-3.00\\)'\nexec creto invoice download second.json\n"),
+	script(restating, "reverse.txt", "-e 's/\"-3/\"-1/' -e 's/\"2\\.00\"/\"4.00\"/' second.json", "-e 's/\"owed\": \"10\"/\"owed\": \"12\"/' second.json"),
+	script(restating, "reverse.txt", "mean.json --log second.creto-complete --book prices.yaml --adjust first.json,first.creto-complete\nstderr 'is -1, expected -3'", "mean.json --evidence INV-000002.creto-invoice"),
+	script(restating, "reverse.txt", "exit 1 creto invoice make --customer $BOLT --one-period --log third.creto-complete --book prices.yaml\nstderr 'reverses usage of a period that has no invoice yet'", "exec creto invoice make --customer $BOLT --one-period --log third.creto-complete --book prices.yaml -q\nstdout ^0.00$"),
+	script(restating, "monthend.txt", "stdout 'line \"reversed usage of INV-000001\" \\(-20.00\\)'\nexec creto invoice verify out/INV-000003.json --adjust out/INV-000001.json,out/INV-000001.creto-invoice\n! stdout 'reversed usage'", "stdout 'for \"reversed usage of INV-000001\": that 76.00 was billed before'"),
+	script(restating, "bill.txt", "exec creto invoice rerate later.json --log later.creto-complete --book prices.yaml --payers --trust trust.txt -o json\nstdout '\"credit\": \"5\"'", "exec creto invoice make --customer $CUSTOMER --one-period --log later.creto-complete --book prices.yaml --trust trust.txt -q\nstdout ^50.00$"),
+	script(restating, "bill.txt", "exit 1 creto invoice make --customer $BUYER --one-period --log rest.creto-complete --book prices.yaml --trust trust.txt --adjust begun.json,begun.creto-complete\nstderr 'end before the log begins, but INV-000002 ends'\n\n", ""),
+	{Changelog: restating, Test: "TestCommandsAndFlags", Report: "creto invoice make --adjust: removed"},
+	{Changelog: restating, Test: "TestCommandsAndFlags", Report: "creto invoice rerate --payers: removed"},
 	script(lastTaxes, "wallet.txt", "--discount partner=50%", "--tax none --discount partner=50%"),
 	script(unpricedCost, "invoice.txt", "exec creto usage cost --book defined.yaml", "exit 9 creto usage cost --book defined.yaml"),
 	{Changelog: reportedGone, Test: "TestPythonAPI", Report: "creto.models.Cost.__init__(ceiling_meters): Positional parameter was moved"},
@@ -335,6 +347,7 @@ const (
 	unpricedCost  = "`usage cost` and `usage statement` if usage of models or of your own meters has no price."
 	reportedMoney = "Cost reports and statements include reported and settled money,"
 	reportedGone  = "`Cost.reported` is gone"
+	restating     = "`invoice make --adjust` and `invoice rerate --payers` are gone"
 	lastTaxes     = "keep the tax rates of the customer's last invoice"
 
 	newTenants   = "New tenants are strict"

@@ -141,15 +141,15 @@ func TestArchivedMonth(t *testing.T) {
 	}
 	t.Log(m.verifyOffline("pack"))
 
-	t.Log("a correction of the month is adjusted on the next invoice")
+	t.Log("a correction of the month is refunded on the next invoice")
 	m.creto("usage reverse --reason twice " + m.report + asAuthority)
 	m.advanceTo(m.start.AddDate(0, 2, 0).Add(2 * time.Hour))
 	m.creto("invoice run --issue --out invoices --period " + next + asAuthority)
 	// The report had 100,000 input tokens at 3 USD per million.
-	if out := m.creto("invoice verify invoices/INV-000002.json"); !strings.Contains(out, `"reversed usage of INV-000001" (-0.30)`) {
-		t.Errorf("got %s, want an adjustment of 0.30 USD", out)
+	if out := m.creto("invoice show invoices/INV-000002.json"); !strings.Contains(out, "-0.30  reversed usage of INV-000001") {
+		t.Errorf("got %s, want a refund of 0.30 USD", out)
 	}
-	m.offline("invoice verify invoices/INV-000002.json --trust trust.txt --adjust invoices/INV-000001.json,invoices/INV-000001.creto-invoice")
+	m.offline("invoice verify invoices/INV-000002.json --trust trust.txt")
 	equal(t, "the statement after the correction", m.creto(history[0]), wantHistory[history[0]])
 
 	m.archiveThroughFollower()

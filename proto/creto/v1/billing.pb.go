@@ -749,7 +749,9 @@ type Invoice struct {
 	// True if the total is owed to the customer.
 	Refund bool `protobuf:"varint,19,opt,name=refund,proto3" json:"refund,omitempty"`
 	// Unset unless collection through Stripe was requested.
-	Payment       *InvoicePayment `protobuf:"bytes,20,opt,name=payment,proto3" json:"payment,omitempty"`
+	Payment *InvoicePayment `protobuf:"bytes,20,opt,name=payment,proto3" json:"payment,omitempty"`
+	// The part of the total that the customer's credit has paid. Credit comes from negative totals.
+	CreditApplied uint64 `protobuf:"varint,21,opt,name=credit_applied,json=creditApplied,proto3" json:"credit_applied,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -922,6 +924,13 @@ func (x *Invoice) GetPayment() *InvoicePayment {
 		return x.Payment
 	}
 	return nil
+}
+
+func (x *Invoice) GetCreditApplied() uint64 {
+	if x != nil {
+		return x.CreditApplied
+	}
+	return 0
 }
 
 // InvoicePayment is the collection of an invoice through Stripe.
@@ -2398,7 +2407,7 @@ const file_creto_v1_billing_proto_rawDesc = "" +
 	"\atime_ns\x18\x02 \x01(\x03R\x06timeNs\"i\n" +
 	"\x12GetInvoiceResponse\x12+\n" +
 	"\ainvoice\x18\x01 \x01(\v2\x11.creto.v1.InvoiceR\ainvoice\x12&\n" +
-	"\x04read\x18\x02 \x01(\v2\x12.creto.v1.ReadInfoR\x04read\"\xd1\x04\n" +
+	"\x04read\x18\x02 \x01(\v2\x12.creto.v1.ReadInfoR\x04read\"\xf8\x04\n" +
 	"\aInvoice\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\tR\x06number\x12\x16\n" +
 	"\x06sha256\x18\x02 \x01(\fR\x06sha256\x12\x1a\n" +
@@ -2422,7 +2431,8 @@ const file_creto_v1_billing_proto_rawDesc = "" +
 	"\fcredit_notes\x18\x11 \x03(\v2\x14.creto.v1.CreditNoteR\vcreditNotes\x12\x18\n" +
 	"\ainterim\x18\x12 \x01(\bR\ainterim\x12\x16\n" +
 	"\x06refund\x18\x13 \x01(\bR\x06refund\x122\n" +
-	"\apayment\x18\x14 \x01(\v2\x18.creto.v1.InvoicePaymentR\apayment\"\xd7\x01\n" +
+	"\apayment\x18\x14 \x01(\v2\x18.creto.v1.InvoicePaymentR\apayment\x12%\n" +
+	"\x0ecredit_applied\x18\x15 \x01(\x04R\rcreditApplied\"\xd7\x01\n" +
 	"\x0eInvoicePayment\x12\x16\n" +
 	"\x06status\x18\x01 \x01(\tR\x06status\x12%\n" +
 	"\x0epayment_intent\x18\x02 \x01(\tR\rpaymentIntent\x12\x16\n" +

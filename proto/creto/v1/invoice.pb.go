@@ -135,7 +135,7 @@ type InvoiceOptions struct {
 	Interim bool `protobuf:"varint,12,opt,name=interim,proto3" json:"interim,omitempty"`
 	// Use one set of tiers even if the period spans several months.
 	OnePeriod bool `protobuf:"varint,13,opt,name=one_period,json=onePeriod,proto3" json:"one_period,omitempty"`
-	// Continue if reversed usage of an earlier period cannot be adjusted.
+	// Bill and refund nothing for earlier months. No later invoice settles these differences.
 	LeaveReversed bool `protobuf:"varint,14,opt,name=leave_reversed,json=leaveReversed,proto3" json:"leave_reversed,omitempty"`
 	// Issue even if some usage has no price. That usage is not billed.
 	LeaveUnpriced bool `protobuf:"varint,15,opt,name=leave_unpriced,json=leaveUnpriced,proto3" json:"leave_unpriced,omitempty"`
@@ -502,7 +502,7 @@ func (x *InvoiceResult) GetRead() *ReadInfo {
 
 type InvoiceProblem struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// A stable name, such as unpriced or missing_adjustment.
+	// A stable name, such as unpriced or no_book.
 	Code    string `protobuf:"bytes,1,opt,name=code,proto3" json:"code,omitempty"`
 	Message string `protobuf:"bytes,2,opt,name=message,proto3" json:"message,omitempty"`
 	// For wrong_period and multiple_months: the period to use instead, in RFC 3339.
@@ -1364,7 +1364,15 @@ type ListCorrectionsRequest struct {
 	// Start of the time that the new invoice bills. After an interim invoice, it is that one's end.
 	FromNs int64 `protobuf:"varint,3,opt,name=from_ns,json=fromNs,proto3" json:"from_ns,omitempty"`
 	// End of that time (exclusive).
-	ToNs          int64 `protobuf:"varint,4,opt,name=to_ns,json=toNs,proto3" json:"to_ns,omitempty"`
+	ToNs int64 `protobuf:"varint,4,opt,name=to_ns,json=toNs,proto3" json:"to_ns,omitempty"`
+	// Start of the billing period. Default: from_ns.
+	PeriodFromNs *int64 `protobuf:"varint,5,opt,name=period_from_ns,json=periodFromNs,proto3,oneof" json:"period_from_ns,omitempty"`
+	// ID of the new invoice's price book.
+	BookId string `protobuf:"bytes,6,opt,name=book_id,json=bookId,proto3" json:"book_id,omitempty"`
+	// As in InvoiceOptions.
+	LeaveReversed bool `protobuf:"varint,7,opt,name=leave_reversed,json=leaveReversed,proto3" json:"leave_reversed,omitempty"`
+	// True if the period has not ended. Months without an invoice are then left out.
+	Preview       bool `protobuf:"varint,8,opt,name=preview,proto3" json:"preview,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1427,16 +1435,48 @@ func (x *ListCorrectionsRequest) GetToNs() int64 {
 	return 0
 }
 
+func (x *ListCorrectionsRequest) GetPeriodFromNs() int64 {
+	if x != nil && x.PeriodFromNs != nil {
+		return *x.PeriodFromNs
+	}
+	return 0
+}
+
+func (x *ListCorrectionsRequest) GetBookId() string {
+	if x != nil {
+		return x.BookId
+	}
+	return ""
+}
+
+func (x *ListCorrectionsRequest) GetLeaveReversed() bool {
+	if x != nil {
+		return x.LeaveReversed
+	}
+	return false
+}
+
+func (x *ListCorrectionsRequest) GetPreview() bool {
+	if x != nil {
+		return x.Preview
+	}
+	return false
+}
+
 type ListCorrectionsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	Lines []*InvoiceCorrection   `protobuf:"bytes,1,rep,name=lines,proto3" json:"lines,omitempty"`
-	// The differences that no line settles.
-	Warnings []*InvoiceProblem `protobuf:"bytes,2,rep,name=warnings,proto3" json:"warnings,omitempty"`
-	Read     *ReadInfo         `protobuf:"bytes,3,opt,name=read,proto3" json:"read,omitempty"`
+	// Always empty.
+	Lines    []*InvoiceCorrection `protobuf:"bytes,1,rep,name=lines,proto3" json:"lines,omitempty"`
+	Warnings []*InvoiceProblem    `protobuf:"bytes,2,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	Read     *ReadInfo            `protobuf:"bytes,3,opt,name=read,proto3" json:"read,omitempty"`
 	// Always true.
 	SettlesChanges bool `protobuf:"varint,4,opt,name=settles_changes,json=settlesChanges,proto3" json:"settles_changes,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// What the new invoice's terms take from earlier months, as JSON.
+	Terms string `protobuf:"bytes,5,opt,name=terms,proto3" json:"terms,omitempty"`
+	// Why the earlier months cannot be restated. Then terms is empty.
+	Problem       *InvoiceProblem `protobuf:"bytes,6,opt,name=problem,proto3" json:"problem,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ListCorrectionsResponse) Reset() {
@@ -1497,8 +1537,21 @@ func (x *ListCorrectionsResponse) GetSettlesChanges() bool {
 	return false
 }
 
-// InvoiceCorrection is a fee of a subscription that was backdated into the time of an issued invoice,
-// or takes back what another invoice has settled for a void one.
+func (x *ListCorrectionsResponse) GetTerms() string {
+	if x != nil {
+		return x.Terms
+	}
+	return ""
+}
+
+func (x *ListCorrectionsResponse) GetProblem() *InvoiceProblem {
+	if x != nil {
+		return x.Problem
+	}
+	return nil
+}
+
+// InvoiceCorrection is not used.
 type InvoiceCorrection struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -1783,17 +1836,24 @@ const file_creto_v1_invoice_proto_rawDesc = "" +
 	"\tcontinued\x18\x03 \x01(\bR\tcontinued\";\n" +
 	"\rIncludedUnits\x12\x14\n" +
 	"\x05meter\x18\x01 \x01(\tR\x05meter\x12\x14\n" +
-	"\x05units\x18\x02 \x01(\tR\x05units\"\x9e\x01\n" +
+	"\x05units\x18\x02 \x01(\tR\x05units\"\xc9\x02\n" +
 	"\x16ListCorrectionsRequest\x12\x1f\n" +
 	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12#\n" +
 	"\bcustomer\x18\x02 \x01(\fB\a\xbaH\x04z\x02h\x10R\bcustomer\x12 \n" +
 	"\afrom_ns\x18\x03 \x01(\x03B\a\xbaH\x04\"\x02(\x00R\x06fromNs\x12\x1c\n" +
-	"\x05to_ns\x18\x04 \x01(\x03B\a\xbaH\x04\"\x02(\x00R\x04toNs\"\xd3\x01\n" +
+	"\x05to_ns\x18\x04 \x01(\x03B\a\xbaH\x04\"\x02(\x00R\x04toNs\x122\n" +
+	"\x0eperiod_from_ns\x18\x05 \x01(\x03B\a\xbaH\x04\"\x02(\x00H\x00R\fperiodFromNs\x88\x01\x01\x12!\n" +
+	"\abook_id\x18\x06 \x01(\tB\b\xbaH\x05r\x03\x18\xc8\x01R\x06bookId\x12%\n" +
+	"\x0eleave_reversed\x18\a \x01(\bR\rleaveReversed\x12\x18\n" +
+	"\apreview\x18\b \x01(\bR\apreviewB\x11\n" +
+	"\x0f_period_from_ns\"\x9d\x02\n" +
 	"\x17ListCorrectionsResponse\x121\n" +
 	"\x05lines\x18\x01 \x03(\v2\x1b.creto.v1.InvoiceCorrectionR\x05lines\x124\n" +
 	"\bwarnings\x18\x02 \x03(\v2\x18.creto.v1.InvoiceProblemR\bwarnings\x12&\n" +
 	"\x04read\x18\x03 \x01(\v2\x12.creto.v1.ReadInfoR\x04read\x12'\n" +
-	"\x0fsettles_changes\x18\x04 \x01(\bR\x0esettlesChanges\"\x89\x01\n" +
+	"\x0fsettles_changes\x18\x04 \x01(\bR\x0esettlesChanges\x12\x14\n" +
+	"\x05terms\x18\x05 \x01(\tR\x05terms\x122\n" +
+	"\aproblem\x18\x06 \x01(\v2\x18.creto.v1.InvoiceProblemR\aproblem\"\x89\x01\n" +
 	"\x11InvoiceCorrection\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05price\x18\x02 \x01(\tR\x05price\x12\x12\n" +
@@ -1883,27 +1943,28 @@ var file_creto_v1_invoice_proto_depIdxs = []int32{
 	18, // 22: creto.v1.ListCorrectionsResponse.lines:type_name -> creto.v1.InvoiceCorrection
 	4,  // 23: creto.v1.ListCorrectionsResponse.warnings:type_name -> creto.v1.InvoiceProblem
 	21, // 24: creto.v1.ListCorrectionsResponse.read:type_name -> creto.v1.ReadInfo
-	0,  // 25: creto.v1.InvoiceService.PreviewInvoice:input_type -> creto.v1.InvoiceRequest
-	0,  // 26: creto.v1.InvoiceService.IssueInvoice:input_type -> creto.v1.InvoiceRequest
-	5,  // 27: creto.v1.InvoiceService.DraftInvoices:input_type -> creto.v1.DraftInvoicesRequest
-	7,  // 28: creto.v1.InvoiceService.GetInvoiceDocument:input_type -> creto.v1.GetInvoiceDocumentRequest
-	8,  // 29: creto.v1.InvoiceService.StreamEvidence:input_type -> creto.v1.StreamEvidenceRequest
-	10, // 30: creto.v1.InvoiceService.GetBookText:input_type -> creto.v1.GetBookTextRequest
-	12, // 31: creto.v1.AllowanceService.ListAllowances:input_type -> creto.v1.ListAllowancesRequest
-	16, // 32: creto.v1.AllowanceService.ListCorrections:input_type -> creto.v1.ListCorrectionsRequest
-	3,  // 33: creto.v1.InvoiceService.PreviewInvoice:output_type -> creto.v1.InvoiceResult
-	3,  // 34: creto.v1.InvoiceService.IssueInvoice:output_type -> creto.v1.InvoiceResult
-	6,  // 35: creto.v1.InvoiceService.DraftInvoices:output_type -> creto.v1.DraftInvoicesResponse
-	3,  // 36: creto.v1.InvoiceService.GetInvoiceDocument:output_type -> creto.v1.InvoiceResult
-	9,  // 37: creto.v1.InvoiceService.StreamEvidence:output_type -> creto.v1.EvidenceChunk
-	11, // 38: creto.v1.InvoiceService.GetBookText:output_type -> creto.v1.GetBookTextResponse
-	13, // 39: creto.v1.AllowanceService.ListAllowances:output_type -> creto.v1.ListAllowancesResponse
-	17, // 40: creto.v1.AllowanceService.ListCorrections:output_type -> creto.v1.ListCorrectionsResponse
-	33, // [33:41] is the sub-list for method output_type
-	25, // [25:33] is the sub-list for method input_type
-	25, // [25:25] is the sub-list for extension type_name
-	25, // [25:25] is the sub-list for extension extendee
-	0,  // [0:25] is the sub-list for field type_name
+	4,  // 25: creto.v1.ListCorrectionsResponse.problem:type_name -> creto.v1.InvoiceProblem
+	0,  // 26: creto.v1.InvoiceService.PreviewInvoice:input_type -> creto.v1.InvoiceRequest
+	0,  // 27: creto.v1.InvoiceService.IssueInvoice:input_type -> creto.v1.InvoiceRequest
+	5,  // 28: creto.v1.InvoiceService.DraftInvoices:input_type -> creto.v1.DraftInvoicesRequest
+	7,  // 29: creto.v1.InvoiceService.GetInvoiceDocument:input_type -> creto.v1.GetInvoiceDocumentRequest
+	8,  // 30: creto.v1.InvoiceService.StreamEvidence:input_type -> creto.v1.StreamEvidenceRequest
+	10, // 31: creto.v1.InvoiceService.GetBookText:input_type -> creto.v1.GetBookTextRequest
+	12, // 32: creto.v1.AllowanceService.ListAllowances:input_type -> creto.v1.ListAllowancesRequest
+	16, // 33: creto.v1.AllowanceService.ListCorrections:input_type -> creto.v1.ListCorrectionsRequest
+	3,  // 34: creto.v1.InvoiceService.PreviewInvoice:output_type -> creto.v1.InvoiceResult
+	3,  // 35: creto.v1.InvoiceService.IssueInvoice:output_type -> creto.v1.InvoiceResult
+	6,  // 36: creto.v1.InvoiceService.DraftInvoices:output_type -> creto.v1.DraftInvoicesResponse
+	3,  // 37: creto.v1.InvoiceService.GetInvoiceDocument:output_type -> creto.v1.InvoiceResult
+	9,  // 38: creto.v1.InvoiceService.StreamEvidence:output_type -> creto.v1.EvidenceChunk
+	11, // 39: creto.v1.InvoiceService.GetBookText:output_type -> creto.v1.GetBookTextResponse
+	13, // 40: creto.v1.AllowanceService.ListAllowances:output_type -> creto.v1.ListAllowancesResponse
+	17, // 41: creto.v1.AllowanceService.ListCorrections:output_type -> creto.v1.ListCorrectionsResponse
+	34, // [34:42] is the sub-list for method output_type
+	26, // [26:34] is the sub-list for method input_type
+	26, // [26:26] is the sub-list for extension type_name
+	26, // [26:26] is the sub-list for extension extendee
+	0,  // [0:26] is the sub-list for field type_name
 }
 
 func init() { file_creto_v1_invoice_proto_init() }
@@ -1914,6 +1975,7 @@ func file_creto_v1_invoice_proto_init() {
 	file_creto_v1_billing_proto_init()
 	file_creto_v1_common_proto_init()
 	file_creto_v1_invoice_proto_msgTypes[1].OneofWrappers = []any{}
+	file_creto_v1_invoice_proto_msgTypes[16].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

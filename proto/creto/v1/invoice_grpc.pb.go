@@ -348,13 +348,12 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// AllowanceService reports the included units of plans, for invoices that are made from a log.
+// AllowanceService reports what an invoice that is made from a log needs to know of earlier months.
 type AllowanceServiceClient interface {
 	// ListAllowances returns the units that a customer's plans include in a period, with how many
-	// were used before it.
+	// were used before it. Verifiers check invoices by calendar month with it.
 	ListAllowances(ctx context.Context, in *ListAllowancesRequest, opts ...grpc.CallOption) (*ListAllowancesResponse, error)
-	// ListCorrections returns the lines that a new invoice needs because subscriptions have changed
-	// since other invoices were issued, except those that depend on usage.
+	// ListCorrections restates a customer's earlier months for a new invoice.
 	ListCorrections(ctx context.Context, in *ListCorrectionsRequest, opts ...grpc.CallOption) (*ListCorrectionsResponse, error)
 }
 
@@ -390,13 +389,12 @@ func (c *allowanceServiceClient) ListCorrections(ctx context.Context, in *ListCo
 // All implementations must embed UnimplementedAllowanceServiceServer
 // for forward compatibility.
 //
-// AllowanceService reports the included units of plans, for invoices that are made from a log.
+// AllowanceService reports what an invoice that is made from a log needs to know of earlier months.
 type AllowanceServiceServer interface {
 	// ListAllowances returns the units that a customer's plans include in a period, with how many
-	// were used before it.
+	// were used before it. Verifiers check invoices by calendar month with it.
 	ListAllowances(context.Context, *ListAllowancesRequest) (*ListAllowancesResponse, error)
-	// ListCorrections returns the lines that a new invoice needs because subscriptions have changed
-	// since other invoices were issued, except those that depend on usage.
+	// ListCorrections restates a customer's earlier months for a new invoice.
 	ListCorrections(context.Context, *ListCorrectionsRequest) (*ListCorrectionsResponse, error)
 	mustEmbedUnimplementedAllowanceServiceServer()
 }

@@ -1,0 +1,215 @@
+package invoiceapi
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/creto-systems/creto/billing/invoice"
+	"github.com/creto-systems/creto/billing/invoicing"
+	"github.com/creto-systems/creto/ledger/ledgertest"
+	"github.com/creto-systems/creto/ledger/level"
+	"github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/meter/price"
+	"github.com/creto-systems/creto/nhi"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+)
+
+// wantLines compares an invoice's restated lines, as "NAME: AMOUNT".
+func wantLines(t *testing.T, inv *invoice.Invoice, want ...string) {
+	t.Helper()
+	var got []string
+	for _, l := range inv.Lines {
+		if l.Kind == invoice.LineRestated {
+			got = append(got, l.Name+": "+l.Amount)
+		}
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("invoice from %s: got the lines %q, want %q", inv.From, got, want)
+	}
+}
+
+func (w *world) assign(id string) {
+	w.do(kind.CustomerAssign, kind.AssignBody{External: kind.External(w.Tenant, kind.ExternalCustomer, id), Subscription: ledgertest.ID("first")})
+}
+
+func leaveEarlier(o *cretov1.InvoiceOptions) { o.LeaveReversed = true }
+
+// newBilled has 5 EUR of tokens on January's invoice, 3 of them in one event. It is 2 February.
+func newBilled(t *testing.T, funds ...kind.FundBody) (w *world, who nhi.ID, event uint64) {
+	w = newWorld(t)
+	who = w.addCustomer("acme")
+	for _, f := range funds {
+		f.ID, f.Customer, f.Name = ledgertest.ID("fund"), who, "credit"
+		w.do(kind.FundOpen, f)
+	}
+	event = w.use(who, "tokens", 60)
+	w.use(who, "tokens", 40)
+	w.goToDay(time.February, 2)
+	w.bill(who, "2026-01")
+	return w, who, event
+}
+
+func TestRefundIsNotLimitedByItsInvoice(t *testing.T) {
+	w, who, event := newBilled(t)
+	w.reverse(event, "twice")
+	w.goToDay(time.March, 2)
+	wantLines(t, w.wantNet(who, "2026-02", "-3.00"), "reversed usage of INV-000001: -3.00")
+	w.goToDay(time.April, 2)
+	w.wantNet(who, "2026-03", "0.00")
+}
+
+func TestTrialThatIsBackdatedIntoAnInterimInvoiceIsRefunded(t *testing.T) {
+	w := newWorld(t)
+	who := w.addCustomer("acme")
+	w.use(who, "tokens", 100)
+	w.goToDay(time.January, 15)
+	w.wantNet(who, "", "5.00", interimUntil(time.January, 10))
+	w.do(kind.SubscriptionSet, kind.SubscriptionBody{
+		ID: ledgertest.ID("first"), Customer: who, Plan: "pro", Change: kind.ChangeNow, Start: day(time.January, 1), TrialEnd: day(time.February, 1),
+	})
+	w.goToDay(time.February, 2)
+	wantLines(t, w.wantNet(who, "2026-01", "-5.00"), "subscription change of INV-000001: -5.00")
+}
+
+func TestMonthWithoutAnInvoiceIsBilledOnce(t *testing.T) {
+	w := newWorld(t)
+	who := w.addCustomer("acme")
+	w.use(who, "tokens", 100)
+	w.goToDay(time.February, 2)
+	w.use(who, "tokens", 20)
+	wantLines(t, w.preview(who, ""))
+	w.goToDay(time.March, 2)
+	wantLines(t, w.wantNet(who, "2026-02", "6.00"), "not invoiced before: January 2026: 5.00")
+	if r := must(w.service.IssueInvoice(t.Context(), w.request(who, "2026-01")))(t); !r.GetNothingToBill() || r.GetWarnings()[0].GetCode() != "already_billed" {
+		t.Errorf("got %v for January, want nothing to bill", r)
+	}
+}
+
+// January has no invoice. February's is old, and lacks two IDs, of which one is assigned before the upgrade.
+func TestUpgradeBillsNothing(t *testing.T) {
+	w := newWorldAt(t, level.V8)
+	w.do(kind.PlanSet, kind.PlanBody{Name: "free", Version: 1, Currency: "EUR", Months: 1})
+	who := w.addCustomer("acme")
+	w.subscribeTo(who, "first", "free")
+	w.use(who, "tokens", 100)
+	w.goToDay(time.February, 2)
+	w.useExternal("early", "tokens", 100)
+	w.useExternal("late", "tokens", 200)
+	w.goToDay(time.March, 2)
+	w.issueByCalendar(who, time.February)
+	w.assign("early")
+	w.finalizeTo(level.Restatements)
+	w.use(who, "tokens", 20)
+	w.goToDay(time.April, 2)
+	if inv, warnings := w.bill(who, "2026-03"); inv.Net != "1.00" || !strings.Contains(warnings, "feature level 9: January 2026;") {
+		t.Errorf("got %s with the warnings %q, want 1.00, and January listed", inv.Net, warnings)
+	}
+	w.assign("late")
+	w.goToDay(time.May, 2)
+	wantLines(t, w.wantNet(who, "2026-04", "4.00"), "reassigned usage of INV-000001: 4.00")
+}
+
+func TestCreditNotesAndReversals(t *testing.T) {
+	for reason, want := range map[string]string{"goodwill": "-3.00", invoicing.UsageRefund + "twice": "-1.00"} {
+		w, who, event := newBilled(t)
+		w.do(kind.InvoiceCredit, kind.CreditNoteBody{Invoice: "INV-000001", Amount: 238, Reason: reason}) // 2 EUR and tax
+		w.reverse(event, "twice")
+		w.goToDay(time.March, 2)
+		if inv, _ := w.bill(who, "2026-02"); inv.Net != want {
+			t.Errorf("%s: got %s, want %s", reason, inv.Net, want)
+		}
+	}
+}
+
+func TestDifferenceThatIsLeftStaysLeft(t *testing.T) {
+	w, who, event := newBilled(t)
+	w.reverse(event, "refunded in cash")
+	w.goToDay(time.March, 2)
+	w.wantNet(who, "2026-02", "0.00", leaveEarlier)
+	w.reverse(event+1, "twice")
+	w.goToDay(time.April, 2)
+	w.wantNet(who, "2026-03", "-2.00")
+}
+
+func TestMonthWithoutADocumentStopsItsCustomer(t *testing.T) {
+	w := newWorld(t)
+	who := w.addCustomer("acme")
+	event := w.use(who, "tokens", 60)
+	w.goToDay(time.February, 2)
+	w.issueAsIs(w.preview(who, "2026-01"))
+	w.reverse(event, "twice")
+	w.goToDay(time.March, 2)
+	if _, err := w.service.IssueInvoice(t.Context(), w.request(who, "2026-02")); err == nil || !strings.Contains(err.Error(), "does not store the document of invoice INV-000001") {
+		t.Errorf("got %v, want an error about the document", err)
+	}
+	w.bill(who, "2026-02", leaveEarlier)
+	w.use(who, "tokens", 20)
+	w.goToDay(time.April, 2)
+	w.wantNet(who, "2026-03", "1.00")
+}
+
+func TestAssignedUsageWithoutAPriceStopsItsCustomer(t *testing.T) {
+	w := newWorld(t)
+	who := w.addCustomer("acme")
+	w.subscribeTo(who, "first", "pro")
+	w.useExternal("late", "disk", 7)
+	w.goToDay(time.February, 2)
+	w.issue(who, "2026-01")
+	w.assign("late")
+	w.goToDay(time.March, 2)
+	if _, err := w.service.IssueInvoice(t.Context(), w.request(who, "2026-02")); err == nil || !strings.Contains(err.Error(), "7 of disk") {
+		t.Errorf("got %v, want an error about the usage without a price", err)
+	}
+}
+
+// January empties the wallet, and buys 4 EUR of new credit.
+func TestCreditThatWasSoldStaysSold(t *testing.T) {
+	w, who, event := newBilled(t, kind.FundBody{Type: kind.Wallet, Amount: 400, TopUpBelow: 100, TopUpTo: 400})
+	w.reverse(event, "twice")
+	w.goToDay(time.March, 2)
+	if left := w.wantNet(who, "2026-02", "-1.00").Balances[0].Closing; left.String() != "6" {
+		t.Errorf("got a balance of %s, want 6", left)
+	}
+}
+
+func TestDifferenceInASettledTermIsMoney(t *testing.T) {
+	w, who, event := newBilled(t, kind.FundBody{Type: kind.Postpaid, Amount: 400, Start: day(time.January, 1), End: day(time.February, 1)})
+	w.reverse(event, "twice")
+	w.goToDay(time.March, 2)
+	w.wantNet(who, "2026-02", "-1.00") // down to the commitment
+}
+
+func TestReversedLevelIsRefundedForEachMonth(t *testing.T) {
+	w := newWorld(t)
+	w.do(kind.MeterDefine, kind.MeterBody{Name: "peak", Version: 2, Unit: "unit", Aggregation: kind.Sum, Recurring: true})
+	who := w.addCustomer("acme")
+	event := w.use(who, "peak", 30)
+	w.use(who, "peak", 10)
+	w.goToDay(time.March, 2)
+	w.wantNet(who, "2026-01", "4.00")
+	w.wantNet(who, "2026-02", "4.00")
+	w.reverse(event, "never used")
+	w.goToDay(time.April, 2)
+	wantLines(t, w.wantNet(who, "2026-03", "-5.00"), "reversed usage of INV-000001: -3.00", "effect of other invoices on INV-000002: -3.00")
+}
+
+func TestWrongRestatementDoesNotVerify(t *testing.T) {
+	for name, forge := range map[string]func(*invoice.Invoice){
+		"amount": func(inv *invoice.Invoice) {
+			inv.Terms.Restated[0].Owed, inv.Lines[0].Amount, inv.Net, inv.Taxes, inv.Total = price.Int(4), "-1.00", "-1.00", nil, "-1.00"
+		},
+		"reversal": func(inv *invoice.Invoice) { inv.Terms.Restated[0].Terms.Reversed = []uint64{1} },
+	} {
+		w, who, event := newBilled(t)
+		w.reverse(event, "twice")
+		w.goToDay(time.March, 2)
+		inv := w.preview(who, "2026-02")
+		forge(inv)
+		w.issueAsIs(inv)
+		if _, err := w.check(inv, w.evidence(inv)); err == nil {
+			t.Errorf("the invoice verifies with a wrong %s", name)
+		}
+	}
+}

@@ -1,0 +1,114 @@
+package invoicing
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+
+	"github.com/creto-systems/creto/billing/invoice"
+	"github.com/creto-systems/creto/meter/price"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+)
+
+// Earlier is what a new invoice takes from the customer's earlier months. Only the cluster has those,
+// so it is the result of AllowanceService.ListCorrections.
+type Earlier struct {
+	Known      uint64                `json:"known,string"`
+	Reversed   []uint64              `json:"reversed,omitempty"` // also those from before the invoice's log
+	Allowances []invoice.Allowance   `json:"allowances,omitempty"`
+	Billed     []invoice.Allowance   `json:"billed,omitempty"` // of the part that was billed before
+	Restated   []invoice.Restatement `json:"restated,omitempty"`
+	Shifts     []invoice.Shift       `json:"shifts,omitempty"`
+}
+
+// fetchEarlier has the cluster restate the months before a draft, which bills from a time on.
+func (s *Service) fetchEarlier(ctx context.Context, cl Client, req *DraftRequest, from int64) (*Earlier, error) {
+	h := req.Log.Header()
+	r, err := cretov1.NewAllowanceServiceClient(cl).ListCorrections(ctx, &cretov1.ListCorrectionsRequest{
+		Tenant: h.Tenant[:], Customer: req.Customer[:], PeriodFromNs: &h.From, FromNs: from, ToNs: h.To,
+		BookId: req.Book.ID, LeaveReversed: req.LeaveReversed, Preview: req.Details.Preview,
+	})
+	switch {
+	case err != nil:
+		return nil, err
+	case r.GetProblem() != nil:
+		return nil, ErrorOf(r.GetProblem())
+	case r.GetTerms() == "":
+		return nil, newError(Invalid, "the node cannot restate earlier months; upgrade it to this release")
+	}
+	for _, w := range r.GetWarnings() {
+		s.warn(ErrorOf(w).Code, "%s", w.GetMessage())
+	}
+	earlier := new(Earlier)
+	if err := json.Unmarshal([]byte(r.GetTerms()), earlier); err != nil {
+		return nil, fmt.Errorf("decode the restated months: %w", err)
+	}
+	return earlier, nil
+}
+
+func restatements(inv *invoice.Invoice) []invoice.Restatement {
+	if inv.Terms == nil {
+		return nil
+	}
+	return inv.Terms.Restated
+}
+
+// checkRestated computes an invoice's restatements again if its evidence has their events. It returns
+// what it could not check.
+func checkRestated(ctx context.Context, log Log, inv *invoice.Invoice, done *checked) (unchecked []string, err error) {
+	evidence, isEvidence := log.(*Evidence)
+	if inv.Terms != nil && len(inv.Terms.Reversed) > 0 {
+		if !isEvidence {
+			unchecked = append(unchecked, "which usage was reversed after the period")
+		} else if err := evidence.history.checkReversed(inv.Terms); err != nil {
+			return nil, err
+		}
+	}
+	for i, r := range restatements(inv) {
+		if r.Left {
+			continue
+		}
+		text := func(n price.Decimal) string { return n.Fixed(price.CurrencyPlaces(inv.Currency)) }
+		if r.Terms == nil || !isEvidence || !evidence.header.Restated {
+			unchecked = append(unchecked, fmt.Sprintf("line %q (%s)", r.Name, text(r.Amount())))
+			continue
+		}
+		if err := evidence.checkRestatement(ctx, inv, &r); err != nil {
+			return nil, err
+		}
+		unchecked = append(unchecked, fmt.Sprintf("for %q: that %s was billed before, and the earlier terms other than its plans", r.Name, text(r.Owed.Sub(r.Amount()))))
+		if !done.restated[i] {
+			unchecked = append(unchecked, fmt.Sprintf("for %q: the fees and included units of its plans", r.Name))
+		}
+	}
+	return unchecked, nil
+}
+
+// checkRestatement fails unless what a restatement says is owed follows from its terms and events.
+func (e *Evidence) checkRestatement(ctx context.Context, inv *invoice.Invoice, r *invoice.Restatement) error {
+	period, hash, err := Inputs(r.Inputs(inv.Tenant))
+	if err != nil {
+		return err
+	}
+	i := slices.IndexFunc(e.books, func(b *price.Book) bool { return b.Hash() == hash })
+	if i < 0 {
+		return newError(BadEvidence, "invalid evidence: it lacks the price book of %q", r.Name)
+	}
+	if err := e.history.checkReversed(r.Terms); err != nil {
+		return err
+	}
+	log := *e
+	log.period = period
+	got, err := Compute(ctx, &log, e.books[i], r.Meters, r.Terms)
+	if err != nil {
+		return err
+	}
+	if owed, err := price.ParseAmount(got.Net); err != nil || !owed.Equal(r.Owed) || got.Currency != inv.Currency {
+		return newError(AmountMismatch, "the invoice is wrong: %q says that %s is owed, computed is %s %s", r.Name, r.Owed, got.Net, got.Currency)
+	}
+	if d := invoice.Diff(&invoice.Invoice{Balances: r.Balances}, &invoice.Invoice{Balances: got.Balances}); d != "" {
+		return newError(AmountMismatch, "the invoice is wrong: %q: %s", r.Name, d)
+	}
+	return nil
+}
