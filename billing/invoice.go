@@ -29,6 +29,10 @@ type Invoice struct {
 	Payment *Payment `cbor:"8,keyasint,omitempty"` // nil unless collection was requested
 	// FollowsPeriods is set from level.Allowances, where the amount must agree with the subscription's periods.
 	FollowsPeriods bool `cbor:"9,keyasint,omitempty"`
+	// GrantsCredit says that the negative total is the customer's credit. CreditApplied is how much credit
+	// the invoice has used or, if it grants credit, how much of that was paid out.
+	GrantsCredit  bool   `cbor:"10,keyasint,omitempty"`
+	CreditApplied uint64 `cbor:"11,keyasint,omitempty"`
 }
 
 // Credit is a credit note.
@@ -147,6 +151,9 @@ func (h Billing) issue(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.
 		drawn.Writes = append(drawn.Writes, documents.Put(b.Customer[:], index, &struct{}{}))
 	}
 	record := &Invoice{Body: *b, State: Issued, Issued: index, Time: at.Time, FollowsPeriods: v.Active() >= level.Allowances}
+	if v.Active() >= level.CustomerCredit {
+		applyCredit(v, record)
+	}
 	return ledger.Decision{
 		Detail: canon.MustMarshal(kind.Numbered{Number: number}),
 		Writes: append(drawn.Writes,

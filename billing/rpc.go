@@ -196,7 +196,7 @@ func invoiceProto(number string, since uint64, i *Invoice) *cretov1.Invoice {
 	return &cretov1.Invoice{
 		Number: number, Sha256: b.SHA256[:], Customer: b.Customer[:], FromNs: b.From, ToNs: b.To, FirstIndex: b.First, EndIndex: b.End, Book: b.Book[:],
 		Currency: b.Currency, Total: b.Total, Credited: i.Credited, State: i.State.String(), Reason: i.Reason, IssuedIndex: i.Issued, IssuedNs: i.Time,
-		SinceIndex: since, Interim: b.Interim, Refund: b.Refund, Payment: paymentProto(i.Payment),
+		SinceIndex: since, Interim: b.Interim, Refund: b.Refund, Payment: paymentProto(i.Payment), CreditApplied: i.CreditApplied,
 	}
 }
 

@@ -60,6 +60,9 @@ func move(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.Decision {
 	if changed.State == row.State {
 		return meter.Refuse(verify.OutcomeClosed, "the invoice is "+row.State.String()+" already"+hints[row.State])
 	}
+	if d := withdrawCredit(v, &changed); !d.Outcome.Accepted() {
+		return d
+	}
 	changed.Reason = b.Reason
 	index := v.NextIndex()
 	var writes []ledger.Write

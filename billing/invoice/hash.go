@@ -6,11 +6,11 @@ import (
 	"encoding/json"
 )
 
-// Hash returns the SHA-256 of the invoice in JSON as of RFC 8785, by which the ledger knows it. Only number and date of issue are left out:
+// Hash returns the SHA-256 of the invoice in JSON as of RFC 8785, by which the ledger knows it. Only number, date of issue and credit are left out:
 // the ledger gives them, and they are written into the file afterwards.
 func (inv *Invoice) Hash() [sha256.Size]byte {
 	content := *inv
-	content.Details.Number, content.Details.Issued = "", ""
+	content.Details.Number, content.Details.Issued, content.Details.Credit = "", "", ""
 	typed, err := json.Marshal(content)
 	if err == nil {
 		// Through a map, so that keys are in order.

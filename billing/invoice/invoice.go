@@ -154,6 +154,16 @@ func (inv *Invoice) Tax(b *price.Book, taxes []price.Tax) error {
 	return nil
 }
 
+// AmountDue returns the total less the customer's credit, or "" if the invoice uses none.
+func (inv *Invoice) AmountDue() string {
+	total, err := price.ParseAmount(inv.Total)
+	credit, bad := price.ParseAmount(inv.Details.Credit)
+	if err != nil || bad != nil {
+		return ""
+	}
+	return total.Sub(credit).Fixed(price.CurrencyPlaces(inv.Currency))
+}
+
 // Rated returns what the invoice says about usage, as its book's Rate would.
 func (inv *Invoice) Rated(b *price.Book) (out price.Invoice, err error) {
 	number := func(text string) price.Decimal {
@@ -190,6 +200,8 @@ func Short(exact string) string {
 type Details struct {
 	Number string `json:"number,omitempty"`
 	Issued string `json:"issued,omitempty"`
+	// Credit is the part of the total that the customer's credit has paid. Like the number, the ledger sets it.
+	Credit string `json:"credit,omitempty"`
 	Due    string `json:"due,omitempty"`
 	Seller string `json:"seller,omitempty"`
 	Buyer  string `json:"buyer,omitempty"`

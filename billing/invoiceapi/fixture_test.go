@@ -248,7 +248,16 @@ func (w *world) issueAsIs(inv *invoice.Invoice) {
 	w.T.Helper()
 	body := must(invoicing.IssueRequest{Invoice: inv}.Body())(w.T)
 	r := w.do(kind.InvoiceIssue, body)
-	invoicing.SetIssued(inv, must(invoicing.RecordOf(body, r.Detail, r.Index, r.Time))(w.T))
+	w.setIssued(inv, r.Detail)
+}
+
+// setIssued completes an invoice whose event was accepted with a detail.
+func (w *world) setIssued(inv *invoice.Invoice, detail []byte) {
+	must(0, w.service.withSession(w.T.Context(), w.Tenant[:], nil, func(s *session) error {
+		record, err := invoicing.FetchIssued(w.T.Context(), s.client, w.Tenant, detail)
+		invoicing.SetIssued(inv, record)
+		return err
+	}))(w.T)
 }
 
 func (w *world) evidence(inv *invoice.Invoice) (file []byte) {

@@ -213,3 +213,70 @@ func TestWrongRestatementDoesNotVerify(t *testing.T) {
 		}
 	}
 }
+
+// newCreditor has 3.57 EUR of credit from February's invoice, with tax. March's total is 1.19.
+func newCreditor(t *testing.T) (w *world, who nhi.ID, march *invoice.Invoice) {
+	w, who, event := newBilled(t)
+	w.reverse(event, "twice")
+	w.goToDay(time.March, 2)
+	w.issue(who, "2026-02")
+	w.use(who, "tokens", 20)
+	w.goToDay(time.April, 2)
+	march = w.issue(who, "2026-03")
+	w.use(who, "tokens", 100)
+	w.goToDay(time.May, 2)
+	return w, who, march
+}
+
+func TestNegativeTotalIsCredit(t *testing.T) {
+	move := func(name, number string) func(*world) {
+		return func(w *world) { w.do(name, kind.MoveBody{Number: number, Reason: "test"}) }
+	}
+	for name, c := range map[string]struct {
+		before func(*world)
+		due    string // of April's 5.95 EUR
+	}{
+		"the rest is used":     {func(*world) {}, "3.57"},
+		"the rest is paid out": {move(kind.InvoicePay, "INV-000002"), ""},
+		"March is credited": {func(w *world) {
+			w.do(kind.InvoiceCredit, kind.CreditNoteBody{Invoice: "INV-000003", Amount: 119, Reason: "goodwill"})
+		}, "2.38"},
+	} {
+		w, who, march := newCreditor(t)
+		c.before(w)
+		april := w.issue(who, "2026-04")
+		if march.AmountDue() != "0.00" || april.AmountDue() != c.due {
+			t.Errorf("%s: got %q and %q due, want 0.00 and %q", name, march.AmountDue(), april.AmountDue(), c.due)
+		}
+		if _, unchecked := w.verifyWith(march, nil); !strings.Contains(unchecked, "credit has paid 1.19") {
+			t.Errorf("%s: got the unchecked inputs %q, want the credit", name, unchecked)
+		}
+	}
+}
+
+func TestInvoiceWhoseCreditIsUsedStays(t *testing.T) {
+	w, _, march := newCreditor(t)
+	void := kind.MoveBody{Number: "INV-000002", Reason: "wrong"}
+	if r := w.Submit(w.Event(w.Authority, kind.InvoiceVoid, void))[0]; r.Outcome.Accepted() {
+		t.Error("the invoice is void, although a later one has used its credit")
+	}
+	w.void(march)
+	w.do(kind.InvoiceVoid, void)
+}
+
+func TestNegativeTotalOfLevel8IsNoCredit(t *testing.T) {
+	w := newWorldAt(t, level.V8)
+	who := w.addCustomer("acme")
+	event := w.use(who, "tokens", 60)
+	w.goToDay(time.February, 2)
+	w.issue(who, "2026-01")
+	w.reverse(event, "twice")
+	w.goToDay(time.March, 2)
+	w.wantNet(who, "2026-02", "-3.00")
+	w.finalizeTo(level.CustomerCredit)
+	w.use(who, "tokens", 20)
+	w.goToDay(time.April, 2)
+	if inv := w.issue(who, "2026-03"); inv.Details.Credit != "" {
+		t.Errorf("got a credit of %s, want none", inv.Details.Credit)
+	}
+}

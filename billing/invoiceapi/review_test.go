@@ -79,7 +79,7 @@ func (w *world) issueByCalendar(who nhi.ID, month time.Month) (inv *invoice.Invo
 	if err := w.service.Screen(w.T.Context(), event, addenda); err != nil {
 		w.T.Errorf("the repetition of a committed event is refused: %v", err)
 	}
-	invoicing.SetIssued(inv, must(invoicing.RecordOf(body, r.Detail, r.Index, r.TimeNs))(w.T))
+	w.setIssued(inv, r.Detail)
 	return inv
 }
 

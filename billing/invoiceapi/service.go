@@ -180,7 +180,11 @@ func (s *service) IssueInvoice(ctx context.Context, req *cretov1.InvoiceRequest)
 	if err != nil {
 		return nil, err
 	}
-	if r.Issued, err = invoicing.RecordOf(body, done.GetDetail(), done.GetIndex(), done.GetTimeNs()); err != nil {
+	err = s.withSession(ctx, req.GetTenant(), nil, func(x *session) (err error) {
+		r.Issued, err = invoicing.FetchIssued(ctx, x.client, x.tenant.ID, done.GetDetail())
+		return err
+	})
+	if err != nil {
 		return nil, err
 	}
 	invoicing.SetIssued(inv, r.GetIssued())

@@ -73,7 +73,7 @@ func (w *world) issueRecorded(req *cretov1.InvoiceRequest) (*invoice.Invoice, *c
 	inv, r := w.nextRecorded(req)
 	body := must(invoicing.IssueRequest{Invoice: inv}.Body())(w.T)
 	done := must(w.issueEvent(w.T.Context(), must(body.Encode())(w.T), invoicing.Pack(inv)))(w.T)
-	invoicing.SetIssued(inv, must(invoicing.RecordOf(body, done.Detail, done.Index, done.TimeNs))(w.T))
+	w.setIssued(inv, done.Detail)
 	document := &cretov1.GetInvoiceDocumentRequest{Tenant: w.Tenant[:], Number: inv.Details.Number}
 	if warnings := fmt.Sprint(must(w.service.GetInvoiceDocument(w.T.Context(), document))(w.T).GetWarnings()); strings.Contains(warnings, "wrong") {
 		w.T.Errorf("got the warnings %s with a recorded invoice", warnings)

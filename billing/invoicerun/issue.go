@@ -13,12 +13,6 @@ import (
 // batchSize is how many invoices share one signature and one commit.
 const batchSize = 64
 
-// pending is an invoice in the batch that is being built.
-type pending struct {
-	outcome *Outcome
-	body    *kind.InvoiceBody
-}
-
 // issue records the drafts among the outcomes on the ledger.
 func (r *run) issue(ctx context.Context, outcomes []*Outcome) error {
 	drafts := slices.DeleteFunc(slices.Clone(outcomes), func(o *Outcome) bool { return o.invoice == nil || o.Number != "" })
@@ -26,7 +20,7 @@ func (r *run) issue(ctx context.Context, outcomes []*Outcome) error {
 		return nil
 	}
 	progress, batch := r.Stage("issuing"), r.Signer.NewBatch()
-	var waiting []pending
+	var waiting []*Outcome
 	var addenda int // bytes in the batch
 	send := func() error {
 		if len(waiting) == 0 {
@@ -36,9 +30,9 @@ func (r *run) issue(ctx context.Context, outcomes []*Outcome) error {
 		if err != nil {
 			return err
 		}
-		for i, p := range waiting {
-			if err := p.finish(results[i]); err != nil {
-				p.outcome.fail(err)
+		for i, o := range waiting {
+			if err := r.finish(ctx, o, results[i]); err != nil {
+				o.fail(err)
 			}
 		}
 		waiting, addenda = nil, 0
@@ -75,7 +69,7 @@ func (r *run) issue(ctx context.Context, outcomes []*Outcome) error {
 		if err != nil {
 			return err
 		}
-		waiting, addenda = append(waiting, pending{o, body}), addenda+len(packed)
+		waiting, addenda = append(waiting, o), addenda+len(packed)
 	}
 	return send()
 }
@@ -98,15 +92,15 @@ func (r *run) keep(ctx context.Context, o *Outcome, book nhi.Digest) (packed []b
 	return nil, writeInvoice(r.draftBase(o)+".json", o.invoice)
 }
 
-func (p pending) finish(result *creto.Result) error {
+func (r *run) finish(ctx context.Context, o *Outcome, result *creto.Result) error {
 	if result.Err() != nil {
 		return &creto.RefusedError{Kind: kind.InvoiceIssue, Result: result}
 	}
-	record, err := invoicing.RecordOf(p.body, result.Detail, result.Index, result.Time.UnixNano())
+	record, err := invoicing.FetchIssued(ctx, r.Conn, r.Tenant, result.Detail)
 	if err != nil {
 		return err
 	}
-	invoicing.SetIssued(p.outcome.invoice, record)
-	p.outcome.State, p.outcome.Number = invoicing.Issued, record.GetNumber()
+	invoicing.SetIssued(o.invoice, record)
+	o.State, o.Number = invoicing.Issued, record.GetNumber()
 	return nil
 }

@@ -100,13 +100,17 @@ func (s *Service) Check(ctx context.Context, src Source, earlier []Source) (*Che
 	if r.State, err = s.ledgerState(ctx, given); err != nil {
 		return nil, err
 	}
+	onLedger := false
 	switch {
 	case r.State != NotChecked && r.State != NotIssued && r.State != DraftState(given):
-		done.issued, done.funds = true, true
+		done.issued, done.funds, onLedger = true, true, true
 	case done.issued: // the ledger accepts an invoice only under a book that is in force
 		r.State, r.BookStatus = WasIssued, InForce
 	}
 	r.Unverified = slices.Concat(done.unverified(inv), adjustments, restated)
+	if credit := given.Details.Credit; credit != "" && !onLedger {
+		r.Unverified = append(r.Unverified, "that credit has paid "+credit+" of the total")
+	}
 	if src.Book.Approval == price.OnePerson {
 		r.Unverified = append(r.Unverified, "that a second person approved the prices: the book has one-person pricing")
 	}
@@ -201,6 +205,8 @@ func (s *Service) ledgerState(ctx context.Context, inv *invoice.Invoice) (string
 			FormatMoney(known.GetTotal(), known.GetCurrency()), known.GetCurrency(), known.GetSha256())
 	case inv.Details.Issued != issueDate(known.GetIssuedNs()):
 		return "", newError(RecordMismatch, "invoice %s was issued on %s, but the document says %q", inv.Details.Number, issueDate(known.GetIssuedNs()), inv.Details.Issued)
+	case inv.Details.Credit != creditOf(known):
+		return "", newError(RecordMismatch, "invoice %s has used a credit of %q, but the document says %q", inv.Details.Number, creditOf(known), inv.Details.Credit)
 	case funds != "":
 		return "", newError(FundMismatch, "the invoice's wallets or contracts differ from the ledger: %s", funds)
 	}

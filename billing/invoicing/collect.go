@@ -71,7 +71,7 @@ func paymentStatus(i *cretov1.Invoice) kind.PaymentStatus {
 
 // Settled reports whether an invoice is paid or needs no payment.
 func Settled(i *cretov1.Invoice) bool {
-	return i.GetState() == "paid" || i.GetState() == Issued && (i.GetRefund() || i.GetCredited() == i.GetTotal())
+	return i.GetState() == "paid" || i.GetState() == Issued && (i.GetRefund() || i.GetCredited()+i.GetCreditApplied() >= i.GetTotal())
 }
 
 // Collect requests a payment for each invoice that needs one, and waits for the results. A problem

@@ -82,9 +82,32 @@ func Issue(ctx context.Context, conn grpc.ClientConnInterface, signer Submitter,
 	return record, nil
 }
 
-// SetIssued writes the number and date that the ledger assigned into an invoice.
+// SetIssued writes the number, date and credit that the ledger assigned into an invoice.
 func SetIssued(inv *invoice.Invoice, record *cretov1.Invoice) {
 	inv.Details.Number, inv.Details.Issued = record.GetNumber(), issueDate(record.GetIssuedNs())
+	inv.Details.Credit = creditOf(record)
+}
+
+// creditOf formats the credit that an invoice has used, or returns "".
+func creditOf(record *cretov1.Invoice) string {
+	if record.GetCreditApplied() == 0 || record.GetRefund() {
+		return ""
+	}
+	return FormatMoney(record.GetCreditApplied(), record.GetCurrency())
+}
+
+// FetchIssued returns the record of an invoice whose event was accepted with a detail. Only the ledger
+// knows how much credit it has used.
+func FetchIssued(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID, detail []byte) (*cretov1.Invoice, error) {
+	n, err := kind.DecodeNumbered(detail)
+	if err != nil {
+		return nil, fmt.Errorf("decode response: %w", err)
+	}
+	record, err := getInvoice(ctx, conn, tenant, n.Number)
+	if err != nil {
+		return nil, fmt.Errorf("the invoice was issued as %s, but cannot be read; try again to get its files: %w", n.Number, err)
+	}
+	return record, nil
 }
 
 // CheckNoGuess refuses to bill usage at a price that nobody has chosen, and that is deliberately too
@@ -187,21 +210,10 @@ func issueOnce(ctx context.Context, conn grpc.ClientConnInterface, signer Submit
 	if err != nil {
 		return nil, err
 	}
-	return RecordOf(body, done.Detail, done.Index, done.Time.UnixNano())
+	return FetchIssued(ctx, conn, tenant, done.Detail)
 }
 
-// RecordOf returns the ledger's record of an invoice from the result of its accepted event.
-func RecordOf(body *kind.InvoiceBody, detail []byte, index uint64, timeNs int64) (*cretov1.Invoice, error) {
-	n, err := kind.DecodeNumbered(detail)
-	if err != nil {
-		return nil, fmt.Errorf("decode response: %w", err)
-	}
-	r := UnnumberedRecord(body)
-	r.Number, r.IssuedNs, r.IssuedIndex, r.SinceIndex = n.Number, timeNs, index, index
-	return r, nil
-}
-
-// UnnumberedRecord is RecordOf without what the ledger adds to a body.
+// UnnumberedRecord returns an invoice's record without what the ledger adds to its body.
 func UnnumberedRecord(body *kind.InvoiceBody) *cretov1.Invoice {
 	return &cretov1.Invoice{
 		Sha256: body.SHA256[:], Customer: body.Customer[:], FromNs: body.From, ToNs: body.To, Currency: body.Currency, Total: body.Total,

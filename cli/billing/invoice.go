@@ -44,12 +44,14 @@ func NewInvoiceCmd(env *cmdenv.Env) *cobra.Command {
 	return cmdenv.Group("invoice", "Create, issue, collect and verify invoices", invoiceHelp,
 		newInvoiceRunCmd(env), newInvoiceDownloadCmd(env), newInvoiceMakeCmd(env), newInvoiceVerifyCmd(env), newInvoiceShowCmd(env), newInvoiceRerateCmd(env),
 		newInvoiceIssueCmd(env), newInvoiceCollectCmd(env), newInvoiceListCmd(env), newInvoiceCreditCmd(env),
-		newInvoiceMoveCmd(env, kind.InvoicePay, "pay", "Mark an invoice as paid", ""),
+		newInvoiceMoveCmd(env, kind.InvoicePay, "pay", "Mark an invoice as paid",
+			`Mark an invoice as paid. For a negative total, this records that you have paid out the customer's
+credit, so later invoices do not use it.`),
 		newInvoiceMoveCmd(env, kind.InvoiceDispute, "dispute", "Mark an invoice as disputed or charged back", ""),
 		newInvoiceMoveCmd(env, kind.InvoiceVoid, "void", "Void an invoice so that its period can be billed again",
 			`Void an invoice so that its period can be billed again. The invoice keeps its number, and amounts
 drawn from wallets and contracts are restored. A paid or credited invoice cannot be voided; issue a
-credit note instead.`))
+credit note instead. If you do not bill the period again, the customer's next invoice does.`))
 }
 
 const invoiceHelp = `An invoice is computed from the log and a price book. Its evidence file lets the customer recompute

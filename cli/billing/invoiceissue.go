@@ -30,6 +30,7 @@ type issuedRow struct {
 	Total    string         `json:"total"`
 	Credited string         `json:"credited"`
 	Currency string         `json:"currency"`
+	Credit   string         `json:"credit_applied,omitempty"`
 	Issued   cmdenv.Instant `json:"issued"`
 	Reason   string         `json:"reason,omitempty"`
 	Notes    []creditRow    `json:"credit_notes,omitempty"`
@@ -73,6 +74,9 @@ func issuedRowOf(i *cretov1.Invoice) issuedRow {
 		Number: i.GetNumber(), State: i.GetState(), Customer: cmdenv.IDOf(i.GetCustomer()), From: cmdenv.InstantNs(i.GetFromNs()), To: cmdenv.InstantNs(i.GetToNs()),
 		Total: invoicing.Total(i), Credited: invoicing.FormatMoney(i.GetCredited(), i.GetCurrency()), Currency: i.GetCurrency(),
 		Issued: cmdenv.InstantNs(i.GetIssuedNs()), Reason: i.GetReason(), SHA256: cmdenv.HexOf(i.GetSha256()),
+	}
+	if n := i.GetCreditApplied(); n > 0 {
+		r.Credit = invoicing.FormatMoney(n, r.Currency)
 	}
 	p := i.GetPayment()
 	r.Payment, r.PaymentIntent, r.PaymentReason = p.GetStatus(), p.GetPaymentIntent(), p.GetReason()

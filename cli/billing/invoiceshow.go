@@ -149,20 +149,22 @@ func showIssued(ctx context.Context, env *cmdenv.Env, number string) error {
 
 // paperView is what people read of an invoice. JSON names are a contract.
 type paperView struct {
-	Number   string        `json:"number,omitempty"`
-	Issued   string        `json:"issued,omitempty"`
-	Due      string        `json:"due,omitempty"`
-	Seller   string        `json:"seller,omitempty"`
-	Buyer    string        `json:"buyer,omitempty"`
-	From     string        `json:"from"`
-	To       string        `json:"to"`
-	Lines    []paperLine   `json:"lines"`
-	Net      string        `json:"net"`
-	Taxes    []paperLine   `json:"taxes,omitempty"`
-	Total    string        `json:"total"`
-	Currency string        `json:"currency"`
-	Balances []balanceLine `json:"balances,omitempty"`
-	Note     string        `json:"note,omitempty"`
+	Number    string        `json:"number,omitempty"`
+	Issued    string        `json:"issued,omitempty"`
+	Due       string        `json:"due,omitempty"`
+	Seller    string        `json:"seller,omitempty"`
+	Buyer     string        `json:"buyer,omitempty"`
+	From      string        `json:"from"`
+	To        string        `json:"to"`
+	Lines     []paperLine   `json:"lines"`
+	Net       string        `json:"net"`
+	Taxes     []paperLine   `json:"taxes,omitempty"`
+	Total     string        `json:"total"`
+	Credit    string        `json:"credit_applied,omitempty"`
+	AmountDue string        `json:"amount_due,omitempty"`
+	Currency  string        `json:"currency"`
+	Balances  []balanceLine `json:"balances,omitempty"`
+	Note      string        `json:"note,omitempty"`
 }
 
 func (v paperView) QuietID() string { return v.Total }
@@ -188,7 +190,7 @@ func paperOf(inv *invoice.Invoice) paperView {
 	d := inv.Details
 	v := paperView{
 		Number: d.Number, Issued: d.Issued, Due: d.Due, Seller: d.Seller, Buyer: d.Buyer, From: inv.From, To: inv.To, Lines: []paperLine{},
-		Net: inv.Net, Total: inv.Total, Currency: inv.Currency, Balances: balancesOf(inv), Note: d.Note,
+		Net: inv.Net, Total: inv.Total, Currency: inv.Currency, Balances: balancesOf(inv), Note: d.Note, Credit: d.Credit, AmountDue: inv.AmountDue(),
 	}
 	for _, f := range invoicing.Fees(inv) {
 		v.Lines = append(v.Lines, paperLine{Amount: f.Amount, Item: f.Name})

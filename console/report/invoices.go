@@ -41,7 +41,7 @@ func (*Invoices) States() []string { return []string{"issued", "paid", "disputed
 // Invoice is the ledger's record of an invoice.
 type Invoice struct {
 	Number, Customer, Period, Currency, State, Reason string
-	Total, Credited                                   Amount
+	Total, Credited, CreditApplied                    Amount
 	Issued                                            time.Time
 	Index                                             uint64
 	Interim                                           bool
@@ -123,7 +123,7 @@ func (r *Reader) invoiceOf(ctx context.Context, i *cretov1.Invoice) Invoice {
 		Number: i.GetNumber(), Customer: cmp.Or(r.customerName(ctx, names.ToID(i.GetCustomer())), "All usage"),
 		Period: invoice.Dates(rfc3339(i.GetFromNs()), rfc3339(i.GetToNs())), Currency: currency,
 		State: i.GetState(), Reason: i.GetReason(), Total: amount(i.GetTotal()), Credited: amount(i.GetCredited()),
-		Issued: utc(i.GetIssuedNs()), Index: i.GetIssuedIndex(), Interim: i.GetInterim(),
+		Issued: utc(i.GetIssuedNs()), Index: i.GetIssuedIndex(), Interim: i.GetInterim(), CreditApplied: amount(i.GetCreditApplied()),
 	}
 	if p := i.GetPayment(); p != nil {
 		out.Payment = Payment{p.GetStatus(), p.GetPaymentIntent(), p.GetReason(), amount(p.GetAmount()), amount(p.GetRefunded())}

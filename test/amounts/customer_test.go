@@ -6,9 +6,12 @@ import (
 	"math/rand/v2"
 	"os"
 	"slices"
+	"strconv"
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/creto-systems/creto/billing"
 	"github.com/creto-systems/creto/billing/invoice"
 	"github.com/creto-systems/creto/billing/invoicing"
 	"github.com/creto-systems/creto/ledger"
@@ -38,6 +41,7 @@ type story struct {
 	owner       nhi.ID // of the external ID
 	issued      []*invoice.Invoice
 	upgraded    bool
+	upgradedAt  uint64
 }
 
 var (
@@ -234,7 +238,7 @@ func (s *story) upgrade() bool {
 	s.say("upgrade")
 	order := s.p.Sign(s.p.SystemEvent(s.p.Admin, ledger.KindFinalize, &ledger.FinalizeBody{Level: level.V9}))
 	s.p.Apply(&ledger.Command{Type: ledger.CommandActivate, Active: level.V9, Order: order})
-	s.upgraded = true
+	s.p.read(func(snap *ledger.Snapshot) { s.upgraded, s.upgradedAt = true, must(snap.Head(s.p.Slot)).Size })
 	// A subscription that is backdated into a month from before the upgrade would not be billed there.
 	if s.a.plan == nil {
 		s.upgraded = false
@@ -291,7 +295,28 @@ func (s *story) add(inv *invoice.Invoice) *invoice.Invoice {
 		s.seen["line: "+l.Kind]++
 	}
 	s.issued = append(s.issued, inv)
+	s.compareCredit(inv)
 	return inv
+}
+
+// compareCredit checks that a new invoice uses what the negative totals since the upgrade have left.
+func (s *story) compareCredit(last *invoice.Invoice) {
+	s.p.WithView(s.p.Tenant, func(v ledger.View) {
+		var left, due int64
+		for _, inv := range s.issued {
+			row, _, _ := billing.LookupInvoice(v, inv.Details.Number)
+			total := must(strconv.ParseInt(strings.Replace(inv.Total, ".", "", 1), 10, 64))
+			if due = int64(row.Due()); inv == last && due != max(0, total-left) {
+				panic(fmt.Sprintf("%d cents are due with a credit of %d", due, left))
+			}
+			if row.Issued >= s.upgradedAt && s.upgraded {
+				left += due - total
+			}
+		}
+	})
+	if last.Details.Credit != "" {
+		s.seen["credit used"]++
+	}
 }
 
 // runLate issues a draft that does not know the latest fact.
@@ -306,7 +331,7 @@ func (s *story) runLate() bool {
 	inv := must(invoicing.Parse([]byte(r.GetDocument())))
 	body := must(invoicing.IssueRequest{Invoice: inv}.Body())
 	done := must(s.p.issueEvent(s.p.T.Context(), must(body.Encode()), invoicing.Pack(inv)))
-	invoicing.SetIssued(inv, must(invoicing.RecordOf(body, done.Detail, done.Index, done.TimeNs)))
+	invoicing.SetIssued(inv, must(invoicing.FetchIssued(s.p.T.Context(), s.p.conn, s.p.Tenant, done.Detail)))
 	s.add(inv)
 	s.next = s.a.month(s.now)
 	return true
@@ -322,6 +347,9 @@ func (s *story) void() bool {
 		i = s.random.IntN(len(s.issued))
 	}
 	inv := s.issued[i]
+	if strings.HasPrefix(inv.Total, "-") && i < len(s.issued)-1 { // a later one may have used its credit
+		return false
+	}
 	s.say("void %s", inv.Details.Number)
 	s.p.do(kind.InvoiceVoid, kind.MoveBody{Number: inv.Details.Number, Reason: "wrong address"})
 	s.issued = slices.Delete(s.issued, i, i+1)
@@ -387,6 +415,9 @@ func TestInvoicesAddUpToWhatIsOwed(t *testing.T) {
 			failed++
 			t.Errorf("seed %d: %s", seed, problem)
 		}
+	}
+	if seen["credit used"] == 0 {
+		t.Error("no invoice used credit")
 	}
 	t.Logf("%d stories from seed %d exercised %v", seed-first, first, seen)
 	for _, e := range events {

@@ -88,11 +88,14 @@ func (r *run) voidAndBill(a, b int) bool {
 	return true
 }
 
-// replace voids an invoice and those that continue it or its balances, and bills their time again.
+// replace voids an invoice and those that continue it, its balances or its credit, and bills their time again.
 func (r *run) replace(x *bill) {
 	list := slices.DeleteFunc(slices.Clone(r.bills), func(y *bill) bool {
 		return y.issued == nil || !y.from.Equal(x.from) && !r.hasFund() || y.to.Before(x.to)
 	})
+	if !r.hasFund() && slices.ContainsFunc(list, func(y *bill) bool { return number(y.issued.Total).Sign() < 0 }) {
+		list = slices.DeleteFunc(slices.Clone(r.bills), func(y *bill) bool { return y.issued == nil || y.to.Before(x.to) })
+	}
 	for _, y := range slices.Backward(list) {
 		r.p.accepted(r.p.Submit(r.p.Event(r.p.ada, kind.InvoiceVoid, kind.MoveBody{Number: y.issued.Details.Number, Reason: "wrong address"}))[0])
 		y.issued = nil

@@ -20,6 +20,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/test/bufconn"
 
+	"github.com/creto-systems/creto/billing"
 	"github.com/creto-systems/creto/billing/cost"
 	"github.com/creto-systems/creto/billing/invoice"
 	"github.com/creto-systems/creto/billing/invoiceapi"
@@ -108,6 +109,7 @@ func (p *product) serve(ctx context.Context) *grpc.Server {
 	d.Meter.RegisterService(server, p, d.Scans)
 	d.Catalog.RegisterService(server, d.Meter, p, p, d.Scans)
 	d.Customers.RegisterService(server, p)
+	billing.New(d.Meter).RegisterService(server, d.Meter, p)
 	p.invoices = invoiceapi.New(invoiceapi.Config{
 		Logs: p, Meter: d.Meter, Scans: d.Scans, Now: func() int64 { return p.Now },
 		Seal:    func(context.Context, int64) error { p.stamp(); p.Seal(); return nil },

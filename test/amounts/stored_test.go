@@ -22,7 +22,7 @@ func (p *product) issueRecorded(draft json.RawMessage) *invoice.Invoice {
 	inv := must(invoicing.Parse(draft))
 	body := must(invoicing.IssueRequest{Invoice: inv, LeaveUnpriced: true}.Body())
 	done := must(p.commitInvoice(must(body.Encode()), invoicing.Pack(inv)))
-	invoicing.SetIssued(inv, must(invoicing.RecordOf(body, done.Detail, done.Index, done.TimeNs)))
+	invoicing.SetIssued(inv, must(invoicing.FetchIssued(p.T.Context(), p.conn, p.Tenant, done.Detail)))
 	return inv
 }
 

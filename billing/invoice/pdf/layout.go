@@ -209,6 +209,11 @@ func (l *layout) totals(inv *invoice.Invoice) {
 	}
 	l.doc.rule(margin, margin+width, l.y, black)
 	row("Total", invoice.Grouped(inv.Total)+" "+inv.Currency, bold(11, height))
+	if due := inv.AmountDue(); due != "" {
+		l.reserve(2 * height)
+		row("Your credit", "-"+invoice.Grouped(inv.Details.Credit), plain(10, height, black))
+		row("Amount due", invoice.Grouped(due)+" "+inv.Currency, bold(11, height))
+	}
 }
 
 // notes draws the balances of funds, unpriced usage, the seller's note and the invoice's sources.
@@ -229,7 +234,7 @@ func (l *layout) notes(inv *invoice.Invoice) {
 		l.paragraph(inv.Details.Note, s.userText(), margin, width)
 	}
 	l.y += 4
-	l.paragraph(fmt.Sprintf("Computed from %d leaves of the log of tenant %s (indexes %d to before %d) and the price book %s, SHA-256 %s. "+
+	l.paragraph(fmt.Sprintf("Computed from the log of tenant %s and the price book %s, SHA-256 %s. "+
 		"To check this invoice, run creto invoice verify.",
-		inv.Log.Leaves, inv.Tenant, inv.Log.First, inv.Log.End, inv.Book.ID+inv.Book.Note(), inv.Book.SHA256), plain(7, 3.5, muted), margin, width)
+		inv.Tenant, inv.Book.ID+inv.Book.Note(), inv.Book.SHA256), plain(7, 3.5, muted), margin, width)
 }
