@@ -37,7 +37,7 @@ func AllowancesOf(v ledger.View, loc *time.Location, subscriptions []nhi.ID, fro
 				break
 			}
 			p := s.PeriodAt(loc, plan.Months, at)
-			list, at = append(list, periodAllowances(v, loc, id, p.Start, p.End)...), p.End
+			list, at = append(list, periodAllowances(v, loc, id, p.Start, p.End)...), periodEnd(v, id, at, p.End)
 		}
 	}
 	list = slices.DeleteFunc(list, func(a Allowance) bool { return a.To <= from || a.Unlimited && a.From >= to })

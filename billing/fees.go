@@ -30,7 +30,7 @@ type Dues struct {
 }
 
 // DuesOf returns the dues of a subscription on an invoice for a time. A fee is on the invoice in which the subscription's period begins, or
-// ends if it is charged in arrears; included units are on that in which a month of the period begins. loc is the customer's zone.
+// its trial ends, or in which the period ends if it is charged in arrears; included units are on that in which a month of the period begins. loc is the customer's zone.
 // An unlimited allowance is on every invoice that has a charged day of its plan.
 func DuesOf(v ledger.View, loc *time.Location, id nhi.ID, from, to int64) (d Dues) {
 	first, _, ok := customer.InForce(v, id, versions.Latest, Forever)
@@ -40,7 +40,11 @@ func DuesOf(v ledger.View, loc *time.Location, id nhi.ID, from, to int64) (d Due
 	if from = max(from, first.Start); from >= to {
 		return d
 	}
-	now, _ := chargedDays(v, loc, id, from, to, Forever)
+	var now []planDays
+	for at := from; at < to; at = periodEnd(v, id, at, to) {
+		charged, _ := chargedDays(v, loc, id, at, periodEnd(v, id, at, to), Forever)
+		now = append(now, charged...)
+	}
 	for _, c := range now {
 		d.Book = c.plan.Book
 		for _, i := range c.plan.Included {
@@ -55,8 +59,15 @@ func DuesOf(v ledger.View, loc *time.Location, id nhi.ID, from, to int64) (d Due
 			return d
 		}
 		p := s.PeriodAt(loc, plan.Months, at)
-		begins, ends := max(p.Start, s.Start) >= from, p.End <= to
-		charged, of := chargedDays(v, loc, id, p.Start, p.End, to)
+		end := periodEnd(v, id, at, p.End)
+		begins, ends, known := max(p.Start, s.Start) >= from || deferred(v, id, from), end <= to, to
+		if end < p.End && ends { // no later invoice would refund the rest
+			known = max(to, end+1)
+		}
+		charged, of := chargedDays(v, loc, id, p.Start, p.End, known)
+		if deferred(v, id, to) {
+			charged = nil
+		}
 		if !begins {
 			was, _ := chargedDays(v, loc, id, p.Start, p.End, from)
 			d.Fees = append(d.Fees, prorations(was, charged, of, p.Start, p.End)...)
@@ -77,7 +88,7 @@ func DuesOf(v ledger.View, loc *time.Location, id nhi.ID, from, to int64) (d Due
 			}
 		}
 		// Each month of a longer period has its part: what the first invoice of a year leaves over would be lost for the others.
-		for m := p; at < p.End && at < to; at = m.End {
+		for m := p; at < end && at < to; at = m.End {
 			if m = s.PeriodAt(loc, 1, at); max(m.Start, s.Start) < from {
 				continue
 			}
@@ -90,9 +101,28 @@ func DuesOf(v ledger.View, loc *time.Location, id nhi.ID, from, to int64) (d Due
 				}
 			}
 		}
-		at = p.End
+		at = end
 	}
 	return d
+}
+
+// deferred reports whether a subscription's fees still wait for the end of its trial, just before a time.
+func deferred(v ledger.View, id nhi.ID, before int64) bool {
+	s, _, ok := customer.InForce(v, id, versions.Latest, before-1)
+	return ok && s.Deferred && s.TrialEnd >= before
+}
+
+// periodEnd returns the end of the period that runs at a time: its regular one, unless a plan with
+// another length begins before.
+func periodEnd(v ledger.View, id nhi.ID, at, end int64) int64 {
+	s, _, ok := customer.InForce(v, id, versions.Latest, end-1)
+	if !ok || s.Counted <= at || s.Counted >= end {
+		return end
+	}
+	if first := periodEnd(v, id, at, s.Counted); s.Restarts || first < s.Counted {
+		return first
+	}
+	return end
 }
 
 // prorations corrects fees in advance for a period in which the subscription has changed since they were billed: days that a plan has lost are given
@@ -144,6 +174,10 @@ type planDays struct {
 func chargedDays(v ledger.View, loc *time.Location, id nhi.ID, start, end, known int64) (list []planDays, of int) {
 	full, all := false, 0
 	var firstDay, last int64
+	cut := periodEnd(v, id, start, min(end, known))
+	if cut == known {
+		cut = end
+	}
 	first := time.Unix(0, start).In(loc)
 	midnight := func(n int) int64 {
 		return time.Date(first.Year(), first.Month(), first.Day()+n, 0, 0, 0, 0, loc).UnixNano()
@@ -154,7 +188,12 @@ func chargedDays(v ledger.View, loc *time.Location, id nhi.ID, start, end, known
 		if !ok { // the day on which it starts
 			s, plan, ok = termsAt(v, id, min(ends, known)-1)
 		}
-		if !ok || s.TrialEnd >= ends {
+		if ok && begins < s.TrialEnd && s.TrialEnd < min(ends, known) { // the first paid day has the terms that follow the trial
+			if after, then, ok := termsAt(v, id, s.TrialEnd); ok && (after.Deferred || after.Change == kind.ChangeNext && after.From == s.TrialEnd) {
+				s, plan = after, then
+			}
+		}
+		if !ok || s.TrialEnd >= ends || begins >= cut {
 			continue
 		}
 		all, firstDay, last = all+1, cmp.Or(firstDay, begins), ends

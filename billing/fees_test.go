@@ -217,3 +217,42 @@ func TestUnlimitedDues(t *testing.T) {
 	old := newWorldAt(t, level.V2)
 	old.Want(verify.OutcomeInvalid, old.Submit(old.Event(old.Authority, kind.PlanSet, plan))...)
 }
+
+func TestNothingIsDueBeforeATrialEnds(t *testing.T) {
+	w := newWorldAt(t, level.TrialEnds)
+	date := func(m time.Month, day int) time.Time { return time.Date(2026, m, day, 0, 0, 0, 0, time.UTC) }
+	trial := func(name string, end time.Time) nhi.ID {
+		return w.subscribe(name, date(1, 20), func(b *kind.SubscriptionBody) { b.Anchor, b.TrialEnd = 20, end.UnixNano() })
+	}
+	kept, canceled, noon := trial("kept", date(2, 3)), trial("canceled", date(2, 3)), trial("noon", date(2, 3).Add(12*time.Hour))
+	w.Now = date(1, 25).UnixNano()
+	for _, id := range []nhi.ID{canceled, noon} {
+		w.ok(w.Authority, kind.SubscriptionCancel, kind.StandingBody{Subscription: id, Change: kind.ChangeNext})
+	}
+	for id, want := range map[nhi.ID][2]string{
+		kept:     {"170", "base 17/31, support 17/31, setup 31/31, base 28/28, 310"},
+		canceled: {},
+		noon:     {},
+	} {
+		if got := [2]string{w.dues(id, date(1, 1), date(2, 1)), w.dues(id, date(2, 1), date(3, 1))}; got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
+
+func TestPlanOfAnotherLengthStartsANewPeriod(t *testing.T) {
+	date := func(m time.Month, day int) time.Time { return time.Date(2026, m, day, 0, 0, 0, 0, time.UTC) }
+	for day, want := range map[int][2]string{
+		10: {"base 10/31, support 10/31, setup 31/31, base 365/365, 100", ""},
+		31: {"base 31/31, support 31/31, setup 31/31, 310", "base 365/365"},
+	} {
+		w := newWorldAt(t, level.TrialEnds)
+		id := w.subscribe("a", date(1, 1), nil)
+		w.ok(w.Authority, kind.PlanSet, kind.PlanBody{Name: "year", Version: 1, Currency: "EUR", Months: 12, Fees: []kind.Fee{{Name: "base", Amount: 36500}}})
+		w.Now = date(1, day).Add(time.Hour).UnixNano()
+		w.ok(w.Authority, kind.SubscriptionSet, kind.SubscriptionBody{ID: id, Plan: "year", Change: kind.ChangeProrated})
+		if got := [2]string{w.dues(id, date(1, 1), date(2, 1)), w.dues(id, date(2, 1), date(3, 1))}; got != want {
+			t.Errorf("change on day %d: got %q, want %q", day, got, want)
+		}
+	}
+}

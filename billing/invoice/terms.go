@@ -40,6 +40,8 @@ type Terms struct {
 	// Known is the size of the log whose facts the invoice and its restatements count. Invoices of
 	// release 0.8 and earlier have none.
 	Known uint64 `json:"known,omitempty,string"`
+	// Finalized is the first leaf at feature level 9, which has other rules for subscriptions. It is nil below that level.
+	Finalized *uint64 `json:"finalized,omitempty,string"`
 	// Reversed are leaves of the log that were taken back after it, or after the part that was billed before.
 	Reversed []uint64      `json:"reversed,omitempty"`
 	Restated []Restatement `json:"restated,omitempty"`

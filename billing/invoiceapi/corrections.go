@@ -10,6 +10,7 @@ import (
 
 	"github.com/creto-systems/creto/billing/invoice"
 	"github.com/creto-systems/creto/billing/invoicing"
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
@@ -66,6 +67,9 @@ func (r *restater) earlier(ctx context.Context) (_ *invoicing.Earlier, err error
 	out := &invoicing.Earlier{Known: r.info.GetTreeSize()}
 	if r.upgrade, err = r.finalizedAt(); err != nil {
 		return nil, err
+	}
+	if r.view.Active() >= level.TrialEnds {
+		out.Finalized = &r.upgrade.index
 	}
 	if out.Reversed, err = r.reversedAfter(ctx, &r.own); err != nil {
 		return nil, err

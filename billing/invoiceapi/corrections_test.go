@@ -267,7 +267,7 @@ func TestOverageDoesNotDependOnWhenAChangeIsSettled(t *testing.T) {
 // The period from 15 January has 12 days after its trial. They cost 12 EUR, and include 39 tokens.
 func TestUnitsAfterATrialCoverNoEarlierMonth(t *testing.T) {
 	acrossUpgrade(t, func(t *testing.T, recorded []json.RawMessage) {
-		w := newWorld(t)
+		w := newWorldAt(t, level.V8) // which bills the fee before the trial ends
 		w.recorded = recorded
 		who := w.addCustomer("acme")
 		w.goToDay(time.January, 10)

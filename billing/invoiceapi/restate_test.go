@@ -280,3 +280,23 @@ func TestNegativeTotalOfLevel8IsNoCredit(t *testing.T) {
 		t.Errorf("got a credit of %s, want none", inv.Details.Credit)
 	}
 }
+
+// At level 8, the cancellation takes effect after the period, whose last 17 days are charged.
+func TestCancellationInATrialVerifiesByItsOwnLevel(t *testing.T) {
+	for active, want := range map[uint32]string{level.V8: "18.00", level.TrialEnds: "1.00"} {
+		w := newWorldAt(t, level.V8)
+		who := w.addCustomer("acme")
+		w.do(kind.SubscriptionSet, kind.SubscriptionBody{ID: ledgertest.ID("first"), Customer: who, Plan: "pro", Change: kind.ChangeNow, TrialEnd: day(time.January, 15)})
+		if active != level.V8 {
+			w.finalizeTo(active)
+		}
+		w.do(kind.SubscriptionCancel, kind.StandingBody{Subscription: ledgertest.ID("first"), Change: kind.ChangeNext})
+		if active == level.V8 {
+			w.finalizeTo(level.TrialEnds)
+		}
+		w.goToDay(time.January, 20)
+		w.use(who, "peak", 10)
+		w.goToDay(time.February, 2)
+		w.wantNet(who, "2026-01", want)
+	}
+}

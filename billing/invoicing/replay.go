@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/creto-systems/creto/billing/invoice"
@@ -24,6 +25,7 @@ func (h *history) replay(ctx context.Context, inv *invoice.Invoice, period *veri
 		return newError(Invalid, "read invoice: customer: %w", err)
 	}
 	r := newReplica(period.Tenant, who, period.To, h.zone, h.rules)
+	r.finalized = inv.Terms.Finalized
 	// Any state after the invoice's period, and after what it says it knows, may be its own.
 	var mismatch error
 	matched := false
@@ -38,6 +40,9 @@ func (h *history) replay(ctx context.Context, inv *invoice.Invoice, period *veri
 	for _, rec := range h.records {
 		if rec.time >= period.To && rec.index >= inv.Terms.Known {
 			compare()
+		}
+		if matched && strings.HasPrefix(rec.kind, "subscription.") { // the invoice does not know its level
+			continue
 		}
 		if err := r.apply(rec); err != nil && h.final {
 			return badEvidence(err)

@@ -31,7 +31,8 @@ type replica struct {
 	customerZone string
 	now          int64
 	next         uint64
-	rows         []row // ascending by key
+	finalized    *uint64 // see invoice.Terms
+	rows         []row   // ascending by key
 
 	customers *customer.Customers
 	billing   billing.Billing
@@ -206,7 +207,14 @@ func (r *replica) Tenant() ledger.Tenant               { return r.tenant }
 func (r *replica) LedgerID() nhi.Digest                { return nhi.Digest{} }
 func (r *replica) NextIndex() uint64                   { return r.next }
 func (r *replica) Epochs() verify.Epochs               { return verify.Epochs{} }
-func (r *replica) Active() uint32                      { return level.Supported }
+
+// Active returns the level at which the record was committed. Earlier levels have the rules of level 8.
+func (r *replica) Active() uint32 {
+	if r.finalized == nil || r.next < *r.finalized {
+		return level.V8
+	}
+	return level.Supported
+}
 
 // View implements meter.Reads.
 func (r *replica) View(_ context.Context, _ nhi.ID, _ cretov1.Consistency, fn func(ledger.View, *cretov1.ReadInfo) error) error {

@@ -15,6 +15,7 @@ import (
 // so it is the result of AllowanceService.ListCorrections.
 type Earlier struct {
 	Known      uint64                `json:"known,string"`
+	Finalized  *uint64               `json:"finalized,omitempty,string"`
 	Reversed   []uint64              `json:"reversed,omitempty"` // also those from before the invoice's log
 	Allowances []invoice.Allowance   `json:"allowances,omitempty"`
 	Billed     []invoice.Allowance   `json:"billed,omitempty"` // of the part that was billed before

@@ -81,7 +81,7 @@ func (s *Service) fetchTerms(ctx context.Context, req *DraftRequest, meters []ag
 		if err != nil {
 			return err
 		}
-		t.Known, t.Without, t.Restated, t.Shifts = earlier.Known, earlier.Reversed, earlier.Restated, earlier.Shifts
+		t.Known, t.Finalized, t.Without, t.Restated, t.Shifts = earlier.Known, earlier.Finalized, earlier.Reversed, earlier.Restated, earlier.Shifts
 		if t.Funds, err = OpenFunds(ctx, cl, h.Tenant, customer, h.To); err != nil {
 			return err
 		}

@@ -318,7 +318,13 @@ subscription is active, paused or canceled.`,
 
 // changeFlag is --when.
 func changeFlag(c *cobra.Command, to *string, preset kind.Change) {
-	c.Flags().StringVar(to, "when", preset.String(), "when to apply the change: now, prorated (now, with daily proration) or next (at the end of the period)")
+	const rest = "prorated (now, with daily proration) or next (at the end of the period or the trial)"
+	if preset == kind.ChangeProrated { // a paused day is never charged
+		c.Flags().StringVar(to, "when", preset.String(), "when to apply the change: "+rest)
+		cmdenv.OneOf(c, "when", "prorated", "next")
+		return
+	}
+	c.Flags().StringVar(to, "when", preset.String(), "when to apply the change: now, "+rest)
 	cmdenv.OneOf(c, "when", "now", "prorated", "next")
 }
 
@@ -425,7 +431,7 @@ func newSubscriptionChangeCmd(env *cmdenv.Env) *cobra.Command {
 func newStandingCmd(env *cmdenv.Env, verb, short, event string) *cobra.Command {
 	var when string
 	c := &cobra.Command{
-		Use: verb + " SUBSCRIPTION", Short: short, Example: "  creto subscription " + verb + " SUBSCRIPTION --when now", Args: cmdenv.ExactArgs("SUBSCRIPTION"),
+		Use: verb + " SUBSCRIPTION", Short: short, Example: "  creto subscription " + verb + " SUBSCRIPTION", Args: cmdenv.ExactArgs("SUBSCRIPTION"),
 		RunE: func(c *cobra.Command, args []string) error {
 			id, err := cmdenv.ParseID("subscription", args[0])
 			if err != nil {
@@ -434,6 +440,9 @@ func newStandingCmd(env *cmdenv.Env, verb, short, event string) *cobra.Command {
 			change, err := parseChange(when)
 			if err != nil {
 				return err
+			}
+			if change == kind.ChangeNow && event != kind.SubscriptionCancel {
+				return exit.UsageError(fmt.Errorf("--when now is not available for %s, which always prorates", verb), "leave out --when")
 			}
 			body, err := kind.StandingBody{Subscription: id, Change: change}.Encode()
 			if err != nil {
@@ -448,7 +457,7 @@ func newStandingCmd(env *cmdenv.Env, verb, short, event string) *cobra.Command {
 			})
 		},
 	}
-	preset := kind.ChangeNow
+	preset := kind.ChangeProrated
 	if event == kind.SubscriptionCancel {
 		preset = kind.ChangeNext
 	}

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter"
 	"github.com/creto-systems/creto/meter/kind"
@@ -46,6 +47,10 @@ type Subscription struct {
 	Change   kind.Change `cbor:"11,keyasint"` // what became of the period in which it began to
 	// Counted is since when periods are counted, if not from the start: a plan began whose periods have another length.
 	Counted int64 `cbor:"12,keyasint,omitzero"` // ns
+	// Restarts says that Counted ended the period before it early.
+	Restarts bool `cbor:"13,keyasint,omitzero"`
+	// Deferred says that no fee is due before the trial ends. A trial that is extended after its end loses that.
+	Deferred bool `cbor:"14,keyasint,omitzero"`
 }
 
 // PeriodAt returns the billing period that a time lies in, by the months of the plan that the terms name, or by parts of them.
@@ -124,7 +129,7 @@ func (w *writer) begin(next *Subscription, b *kind.SubscriptionBody, payer *kind
 	if next.Anchor == 0 {
 		next.Anchor = uint8(time.Unix(0, next.Start).In(loc).Day())
 	}
-	next.From = next.Start
+	next.From, next.Deferred = next.Start, next.TrialEnd != 0 && w.v.Active() >= level.TrialEnds
 	if next.Account != payer.Account && !(meter.Tree{View: w.v}).IsDescendant(next.Account, payer.Account) {
 		return refused(verify.OutcomeNotFound, "the account does not exist below the customer's")
 	}
@@ -175,14 +180,33 @@ func (c *Customers) change(v ledger.View, next, last *Subscription, b *kind.Subs
 	if b.TrialEnd != 0 {
 		next.TrialEnd = b.TrialEnd
 	}
-	next.From, next.Counted = from(v, last, b.Change, at, loc), last.Counted
-	if monthsOf(v, last) != monthsOf(v, next) {
-		if b.Change != kind.ChangeNext {
-			return refused(verify.OutcomeConflict, "the plan's periods have another length: it can begin when the running period ends (next)")
-		}
-		next.Counted = next.From
+	next.From, next.Counted, next.Restarts = from(v, last, b.Change, at, loc), last.Counted, last.Restarts
+	next.Deferred = last.Deferred && (next.From < last.TrialEnd || next.TrialEnd == last.TrialEnd)
+	switch {
+	case monthsOf(v, last) == monthsOf(v, next):
+	case b.Change == kind.ChangeNext && !inTrial(v, last, at):
+		next.Counted, next.Restarts = next.From, false
+	case v.Active() < level.TrialEnds:
+		return refused(verify.OutcomeConflict, "the plan's periods have another length: it can begin when the running period ends (next)")
+	default:
+		next.restart(at, loc)
 	}
 	return nil
+}
+
+// restart begins a new period with the day of the change. If that has begun, it belongs to the old plan.
+func (s *Subscription) restart(at ledger.Stamp, loc *time.Location) {
+	t := time.Unix(0, s.From).In(loc)
+	day := time.Date(t.Year(), t.Month(), t.Day(), 0, 0, 0, 0, loc)
+	if day.UnixNano() <= at.Time {
+		day = time.Date(t.Year(), t.Month(), t.Day()+1, 0, 0, 0, 0, loc)
+	}
+	s.From, s.Counted, s.Anchor, s.Restarts, s.Change = day.UnixNano(), day.UnixNano(), uint8(day.Day()), true, kind.ChangeProrated
+}
+
+// inTrial reports whether the end of a subscription's trial is what comes next for it.
+func inTrial(v ledger.View, s *Subscription, at ledger.Stamp) bool {
+	return v.Active() >= level.TrialEnds && at.Time < s.TrialEnd
 }
 
 // setStanding pauses, resumes or cancels. A cancellation at once stands above whatever is to come; to resume drops it.
@@ -222,6 +246,9 @@ func (c *Customers) setStanding(v ledger.View, ev *ledger.Event, at ledger.Stamp
 	if !ok {
 		return meter.Refuse(verify.OutcomeNotFound, "the system log has no rules for the customer's time zone")
 	}
+	if ev.Kind != kind.SubscriptionCancel && b.Change == kind.ChangeNow && v.Active() >= level.TrialEnds {
+		next.Change = kind.ChangeProrated // a paused day is never charged
+	}
 	next.From = from(v, now, b.Change, at, loc)
 	return ledger.Decision{Writes: []ledger.Write{subscriptions.Put(b.Subscription[:], v.NextIndex(), &next)}}
 }
@@ -238,6 +265,9 @@ func zoneOf(v ledger.View, b *kind.CustomerBody) string {
 func from(v ledger.View, s *Subscription, c kind.Change, at ledger.Stamp, loc *time.Location) int64 {
 	if c != kind.ChangeNext {
 		return at.Time
+	}
+	if inTrial(v, s, at) {
+		return s.TrialEnd
 	}
 	return s.PeriodAt(loc, monthsOf(v, s), at.Time).End
 }

@@ -65,7 +65,10 @@ var events = []struct {
 	{"assign", 3, (*story).assign},
 	{"subscribe", 3, (*story).subscribe},
 	{"change plan", 2, (*story).changePlan},
+	{"change the plan's length", 1, (*story).changeLength},
+	{"pause or resume", 2, (*story).pause},
 	{"cancel", 1, (*story).cancel},
+	{"cancel in a trial", 2, (*story).cancelInTrial},
 	{"run", 6, (*story).run},
 	{"run with a fact after the draft", 2, (*story).runLate},
 	{"void", 1, (*story).void},
@@ -178,14 +181,14 @@ func (s *story) assign() bool {
 }
 
 // addPlan creates a plan that no earlier one resembles, and makes it the customer's from now on.
-func (s *story) addPlan(from time.Time) string {
+func (s *story) addPlan(from time.Time, months int) string {
 	s.plans++
-	t, name := terms{from, dailyFee * int64(s.plans), int64(s.plans + 40*s.random.IntN(3))}, fmt.Sprint("plan-", s.plans)
+	t, name := terms{from, dailyFee * int64(s.plans), int64(s.plans + 40*s.random.IntN(3)), months}, fmt.Sprint("plan-", s.plans)
 	s.p.do(kind.PlanSet, kind.PlanBody{
-		Name: name, Version: 1, Currency: "USD", Months: uint8(s.a.plan.months),
+		Name: name, Version: 1, Currency: "USD", Months: uint8(months),
 		Fees: []kind.Fee{{Name: "base", Amount: uint64(t.fee)}}, Included: []kind.Included{{Meter: "units", Amount: uint64(t.units)}},
 	})
-	s.say("%s with %d units", name, t.units)
+	s.say("%s with %d units for %d months", name, t.units, months)
 	s.a.plan.terms = append(s.a.plan.terms, t)
 	return name
 }
@@ -195,7 +198,7 @@ func (s *story) subscribe() bool {
 	if s.a.plan != nil {
 		return false
 	}
-	c := &contract{start: s.now, months: []int{1, 1, 3}[s.random.IntN(3)]}
+	c := &contract{start: s.now}
 	if past := s.a.midnight(s.now).AddDate(0, 0, -s.random.IntN(70)); !past.Before(s.first) && s.upgraded {
 		c.start = past
 	}
@@ -205,27 +208,72 @@ func (s *story) subscribe() bool {
 		body.TrialEnd = c.trialEnd.UnixNano()
 	}
 	s.a.plan = c
-	s.say("subscribe from %s for %d months, trial until %s", c.start.Format("Jan 2"), c.months, c.trialEnd.Format("Jan 2"))
-	body.Plan = s.addPlan(c.start)
+	s.say("subscribe from %s, trial until %s", c.start.Format("Jan 2"), c.trialEnd.Format("Jan 2"))
+	body.Plan = s.addPlan(c.start, []int{1, 1, 3}[s.random.IntN(3)])
 	s.p.do(kind.SubscriptionSet, body)
 	return true
 }
 
-func (s *story) changePlan() bool {
+// changeable returns the subscription's last terms, if it can change now.
+func (s *story) changeable() (last terms, ok bool) {
 	if s.a.plan == nil || s.canceled {
+		return last, false
+	}
+	last = s.a.plan.terms[len(s.a.plan.terms)-1]
+	return last, !last.from.After(s.now)
+}
+
+func (s *story) changePlan() bool {
+	last, ok := s.changeable()
+	if !ok || last.fee == 0 {
 		return false
 	}
-	s.p.do(kind.SubscriptionSet, kind.SubscriptionBody{ID: ownSubscription, Plan: s.addPlan(s.now), Change: kind.ChangeProrated})
+	s.p.do(kind.SubscriptionSet, kind.SubscriptionBody{ID: ownSubscription, Plan: s.addPlan(s.now, last.months), Change: kind.ChangeProrated})
 	return true
 }
 
-func (s *story) cancel() bool {
-	if s.a.plan == nil || s.canceled {
+// changeLength moves between monthly and quarterly periods. Today still belongs to the old plan.
+func (s *story) changeLength() bool {
+	last, ok := s.changeable()
+	if !ok || last.fee == 0 || !s.upgraded {
 		return false
 	}
-	s.say("cancel")
-	s.canceled, s.a.plan.terms = true, append(s.a.plan.terms, terms{from: s.now})
-	s.p.do(kind.SubscriptionCancel, kind.StandingBody{Subscription: ownSubscription, Change: kind.ChangeProrated})
+	plan := s.addPlan(s.a.midnight(s.now).AddDate(0, 0, 1), 4-last.months)
+	s.p.do(kind.SubscriptionSet, kind.SubscriptionBody{ID: ownSubscription, Plan: plan, Change: kind.ChangeProrated})
+	return true
+}
+
+// pause asks for no proration. A paused day is free all the same.
+func (s *story) pause() bool {
+	last, ok := s.changeable()
+	if !ok || !s.upgraded {
+		return false
+	}
+	name, next := kind.SubscriptionPause, terms{from: s.now, months: last.months}
+	if last.fee == 0 {
+		name, next = kind.SubscriptionResume, s.a.plan.terms[len(s.a.plan.terms)-2]
+		next.from = s.now
+	}
+	s.say("%s", name)
+	s.a.plan.terms = append(s.a.plan.terms, next)
+	s.p.do(name, kind.StandingBody{Subscription: ownSubscription, Change: kind.ChangeNow})
+	return true
+}
+
+func (s *story) cancel() bool { return s.cancelFrom(s.now, kind.ChangeProrated) }
+
+func (s *story) cancelInTrial() bool {
+	return s.a.plan != nil && s.now.Before(s.a.plan.trialEnd) && s.cancelFrom(s.a.plan.trialEnd, kind.ChangeNext)
+}
+
+func (s *story) cancelFrom(from time.Time, when kind.Change) bool {
+	last, ok := s.changeable()
+	if !ok {
+		return false
+	}
+	s.say("cancel: %s", when)
+	s.canceled, s.a.plan.terms = true, append(s.a.plan.terms, terms{from: from, months: last.months})
+	s.p.do(kind.SubscriptionCancel, kind.StandingBody{Subscription: ownSubscription, Change: when})
 	return true
 }
 

@@ -187,7 +187,7 @@ func (s *subscription) allowance(at time.Time) (period int, units int64) {
 		period++
 	}
 	from, to := s.periodStart(period), s.periodStart(period+1)
-	if !s.canceled.IsZero() && from.After(s.canceled) {
+	if !s.canceled.IsZero() && (from.After(s.canceled) || s.canceled.Before(s.trialEnd) && len(s.changes) == 0) {
 		return -1, 0
 	}
 	of := int64(to.Sub(from).Hours()) / 24

@@ -23,10 +23,9 @@ type use struct {
 	external, reversed bool
 }
 
-// contract is a subscription. Its periods begin on the day of its start.
+// contract is a subscription. Its periods begin on the day of its start, and anew with a plan of another length.
 type contract struct {
 	start, trialEnd time.Time
-	months          int
 	terms           []terms // in the order in which they were agreed
 }
 
@@ -34,6 +33,7 @@ type contract struct {
 type terms struct {
 	from       time.Time
 	fee, units int64 // of a whole period
+	months     int
 }
 
 // credit pays for usage, and not for fees.
@@ -54,17 +54,33 @@ func (a *account) month(t time.Time) time.Time {
 	return time.Date(t.Year(), t.Month(), 1, 0, 0, 0, 0, a.zone)
 }
 
-// period returns the start of the subscription's nth period.
-func (a *account) period(n int) time.Time {
-	month := a.month(a.plan.start).AddDate(0, n*a.plan.months, 0)
-	return month.AddDate(0, 0, min(a.plan.start.In(a.zone).Day(), month.AddDate(0, 1, -1).Day())-1)
+// period is the days that one fee pays for. The subscription leaves it at end, which can be earlier.
+type period struct {
+	days []time.Time
+	end  time.Time
 }
 
-func (a *account) days(period int) (days []time.Time) {
-	for d := a.period(period); d.Before(a.period(period + 1)); d = d.AddDate(0, 0, 1) {
-		days = append(days, d)
+// periods returns those that begin before a time, by the terms from before another.
+func (a *account) periods(until, known time.Time) (list []period) {
+	anchor, months := a.midnight(a.plan.start), a.plan.terms[0].months
+	start := func(n int) time.Time {
+		month := a.month(anchor).AddDate(0, n*months, 0)
+		return month.AddDate(0, 0, min(anchor.Day(), month.AddDate(0, 1, -1).Day())-1)
 	}
-	return days
+	for n := 0; start(n).Before(until); n++ {
+		p := period{end: start(n + 1)}
+		for d := start(n); d.Before(p.end); d = d.AddDate(0, 0, 1) {
+			p.days = append(p.days, d)
+		}
+		i := slices.IndexFunc(a.plan.terms, func(t terms) bool {
+			return t.months != months && t.from.After(p.days[0]) && !t.from.After(p.end) && !t.from.After(known)
+		})
+		if i >= 0 {
+			p.end, anchor, months, n = a.plan.terms[i].from, a.plan.terms[i].from, a.plan.terms[i].months, -1
+		}
+		list = append(list, p)
+	}
+	return list
 }
 
 // termsOn returns the position of the terms of a day, without those from a time on. That is -1 in a
@@ -84,16 +100,15 @@ func (a *account) termsOn(day, known time.Time) int {
 	return -1
 }
 
-// fees returns the fees that are due before a time. They are due in advance.
+// fees returns the fees that are due before a time. They are due in advance, but not before a trial ends.
 func (a *account) fees(through time.Time) (cents int64) {
-	if a.plan == nil || !a.plan.start.Before(through) {
+	if a.plan == nil || !a.plan.start.Before(through) || !a.plan.trialEnd.Before(through) {
 		return 0
 	}
-	for n := 0; a.period(n).Before(through); n++ {
-		days := a.days(n)
-		for _, day := range days {
-			if i := a.termsOn(day, through); i >= 0 {
-				cents += a.plan.terms[i].fee / int64(len(days))
+	for _, p := range a.periods(through, through) {
+		for _, day := range p.days {
+			if i := a.termsOn(day, through); i >= 0 && day.Before(p.end) {
+				cents += a.plan.terms[i].fee / int64(len(p.days))
 			}
 		}
 	}
@@ -102,28 +117,27 @@ func (a *account) fees(through time.Time) (cents int64) {
 
 // included returns the period whose units cover a time, and how many it has. They last from its start
 // to its last paid day.
-func (a *account) included(at time.Time) (period int, units int64) {
-	if a.plan == nil || at.Before(a.period(0)) {
+func (a *account) included(at time.Time) (n int, units int64) {
+	if a.plan == nil || at.Before(a.midnight(a.plan.start)) || at.Before(a.plan.trialEnd) {
 		return -1, 0
 	}
-	for !a.period(period + 1).After(at) {
-		period++
-	}
-	days, paid := a.days(period), map[int64]int64{} // by units, which no two plans share
+	always := at.AddDate(9, 0, 0)
+	periods := a.periods(at.Add(1), always)
+	p, paid := periods[len(periods)-1], map[int64]int64{} // by units, which no two plans share
 	var end time.Time
-	for _, day := range days {
-		if i := a.termsOn(day, at.AddDate(9, 0, 0)); i >= 0 && a.plan.terms[i].fee > 0 {
+	for _, day := range p.days {
+		if i := a.termsOn(day, always); i >= 0 && a.plan.terms[i].fee > 0 && day.Before(p.end) {
 			paid[a.plan.terms[i].units]++
 			end = day.AddDate(0, 0, 1)
 		}
 	}
-	if !at.Before(end) || at.Before(a.plan.trialEnd) {
+	if !at.Before(end) {
 		return -1, 0
 	}
-	for whole, n := range paid {
-		units += (whole*n + int64(len(days)) - 1) / int64(len(days))
+	for whole, days := range paid {
+		units += (whole*days + int64(len(p.days)) - 1) / int64(len(p.days))
 	}
-	return period, units
+	return len(periods), units
 }
 
 // billable returns the units of each month that neither a trial nor a plan includes.

@@ -58,6 +58,8 @@ var Breaks = []Break{
 	script(restating, "bill.txt", "exit 1 creto invoice make --customer $BUYER --one-period --log rest.creto-complete --book prices.yaml --trust trust.txt --adjust begun.json,begun.creto-complete\nstderr 'end before the log begins, but INV-000002 ends'\n\n", ""),
 	{Changelog: restating, Test: "TestCommandsAndFlags", Report: "creto invoice make --adjust: removed"},
 	{Changelog: restating, Test: "TestCommandsAndFlags", Report: "creto invoice rerate --payers: removed"},
+	{Changelog: pauseProrates, Test: "TestCommandsAndFlags", Report: `creto subscription pause --when: got {Shorthand: Type:string Default:"prorated"}, want {Shorthand: Type:string Default:"now"}`},
+	{Changelog: pauseProrates, Test: "TestCommandsAndFlags", Report: `creto subscription resume --when: got {Shorthand: Type:string Default:"prorated"}, want {Shorthand: Type:string Default:"now"}`},
 	script(lastTaxes, "wallet.txt", "--discount partner=50%", "--tax none --discount partner=50%"),
 	script(unpricedCost, "invoice.txt", "exec creto usage cost --book defined.yaml", "exit 9 creto usage cost --book defined.yaml"),
 	{Changelog: reportedGone, Test: "TestPythonAPI", Report: "creto.models.Cost.__init__(ceiling_meters): Positional parameter was moved"},
@@ -348,6 +350,7 @@ const (
 	reportedMoney = "Cost reports and statements include reported and settled money,"
 	reportedGone  = "`Cost.reported` is gone"
 	restating     = "`invoice make --adjust` and `invoice rerate --payers` are gone"
+	pauseProrates = "`subscription pause` and `resume` prorate,"
 	lastTaxes     = "keep the tax rates of the customer's last invoice"
 
 	newTenants   = "New tenants are strict"
