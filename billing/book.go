@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"math"
+	"time"
 
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/level"
@@ -126,4 +127,24 @@ func (b *Book) Problem(until, from, to int64) string {
 		return "another price book takes this one's place before the period ends: bill the time until then and the rest apart"
 	}
 	return ""
+}
+
+// AsDate returns when a version that takes effect at a time does so for a customer's period [from, to).
+// Midnight UTC stands for a date, so it moves to a bound of the period that is the customer's midnight
+// of that date.
+func AsDate(at int64, loc *time.Location, from, to int64) int64 {
+	if at%int64(24*time.Hour) != 0 {
+		return at
+	}
+	day := time.Unix(0, at).UTC()
+	if local := time.Date(day.Year(), day.Month(), day.Day(), 0, 0, 0, 0, loc).UnixNano(); local == from || local == to {
+		return local
+	}
+	return at
+}
+
+// ProblemIn is Problem with the dates of a customer's zone.
+func (b Book) ProblemIn(loc *time.Location, until, from, to int64) string {
+	b.Effective = AsDate(b.Effective, loc, from, to)
+	return b.Problem(AsDate(until, loc, from, to), from, to)
 }

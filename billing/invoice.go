@@ -1,6 +1,7 @@
 package billing
 
 import (
+	"cmp"
 	"encoding/binary"
 	"fmt"
 
@@ -125,8 +126,14 @@ func (h Billing) issue(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.
 	if !ok {
 		return meter.Refuse(verify.OutcomeNotFound, "nobody has proposed the price book that the invoice was made with")
 	}
-	if p := book.Problem(until, b.From, b.To); p != "" {
-		return meter.Refuse(verify.OutcomeConflict, p)
+	problem := book.Problem(until, b.From, b.To)
+	if problem != "" && v.Active() >= level.CustomerDates {
+		if loc, ok := h.meter.Location(v, cmp.Or(payer.Zone, v.Tenant().Zone)); ok {
+			problem = book.ProblemIn(loc, until, b.From, b.To)
+		}
+	}
+	if problem != "" {
+		return meter.Refuse(verify.OutcomeConflict, problem)
 	}
 	if payer.Currency != b.Currency || book.Currency != b.Currency {
 		return meter.Refuse(verify.OutcomeConflict, "invoice, customer and price book are not in one currency")

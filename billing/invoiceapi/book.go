@@ -6,6 +6,9 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
+
+	"google.golang.org/protobuf/proto"
 
 	"github.com/creto-systems/creto/billing"
 	"github.com/creto-systems/creto/billing/invoicing"
@@ -45,10 +48,43 @@ func (s *session) activeBooks(ctx context.Context) ([]*cretov1.PriceBook, error)
 	return s.active, err
 }
 
-// versionUntil returns the version of a book that is in force at the end of a period, or nil.
-func (s *session) versionUntil(id string, to int64) *cretov1.PriceBook {
-	if i := slices.IndexFunc(s.active, func(b *cretov1.PriceBook) bool { return b.GetId() == id && inForceUntil(b, to) }); i >= 0 {
-		return s.active[i]
+// versionsFor returns the activated books with their terms for a customer's period. A version that was
+// approved before level.CustomerDates keeps its instant.
+func (s *session) versionsFor(ctx context.Context, loc *time.Location, from, to int64) (bookVersions, error) {
+	active, err := s.activeBooks(ctx)
+	if err != nil {
+		return nil, err
+	}
+	upgrade, err := s.finalizedAt()
+	list := slices.Clone(active)
+	for _, dated := range active {
+		was := dated.GetEffectiveNs()
+		is := billing.AsDate(was, loc, from, to)
+		if is == was || dated.GetActivatedIndex() < upgrade.index {
+			continue
+		}
+		for i, b := range list {
+			if b.GetId() != dated.GetId() {
+				continue
+			}
+			list[i] = proto.CloneOf(b)
+			if b.GetEffectiveNs() == was {
+				list[i].EffectiveNs = is
+			}
+			if b.UntilNs != nil && b.GetUntilNs() == was {
+				list[i].UntilNs = &is
+			}
+		}
+	}
+	return list, err
+}
+
+type bookVersions []*cretov1.PriceBook
+
+// until returns the version of a book that is in force at the end of a period, or nil.
+func (list bookVersions) until(id string, to int64) *cretov1.PriceBook {
+	if i := slices.IndexFunc(list, func(b *cretov1.PriceBook) bool { return b.GetId() == id && inForceUntil(b, to) }); i >= 0 {
+		return list[i]
 	}
 	return nil
 }
@@ -68,7 +104,7 @@ func (b *batch) lastBook(ctx context.Context, j *job) (*cretov1.PriceBook, error
 	if !ok {
 		return nil, nil
 	}
-	return b.versionUntil(book.ID, j.to), nil
+	return j.books.until(book.ID, j.to), nil
 }
 
 // chooseBook returns the book that is in force at the end of a job's period: the one with the
@@ -88,7 +124,7 @@ func (b *batch) chooseBook(ctx context.Context, j *job) (*cretov1.PriceBook, err
 	}
 	var found []*cretov1.PriceBook
 	var ids []string
-	for _, book := range b.active {
+	for _, book := range j.books {
 		if inForceUntil(book, j.to) && (book.GetId() == id || id == "" && book.GetCurrency() == j.customer.Currency) {
 			found, ids = append(found, book), append(ids, book.GetId())
 		}

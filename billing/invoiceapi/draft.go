@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"time"
 
 	"github.com/creto-systems/creto/access/names"
 	"github.com/creto-systems/creto/billing"
@@ -37,6 +38,8 @@ type job struct {
 	name     string
 	from, to int64
 	preview  bool
+	loc      *time.Location
+	books    bookVersions
 
 	service  *invoicing.Service
 	request  invoicing.DraftRequest
@@ -61,9 +64,6 @@ func (e *unsealedError) Error() string { return "no checkpoint after " + formatT
 func (b *batch) run(ctx context.Context, customers [][]byte) (nobody int, err error) {
 	jobs, err := b.jobs(customers)
 	if err != nil {
-		return 0, err
-	}
-	if _, err = b.activeBooks(ctx); err != nil {
 		return 0, err
 	}
 	for group := range slices.Chunk(jobs, customersPerPass) {
@@ -105,6 +105,7 @@ func (b *batch) jobs(ids [][]byte) (jobs []*job, err error) {
 		if !ok {
 			return nil, problem(invoicing.Invalid, "the system log has no rules for time zone %s", zone)
 		}
+		j.loc = loc
 		if j.from, j.to, j.preview, err = b.options.period(loc, now); err != nil {
 			return nil, err
 		}
@@ -146,7 +147,7 @@ func (b *batch) pass(ctx context.Context, group []*job) error {
 		if err := b.report(ctx, j, b.finish(ctx, j)); err != nil {
 			return err
 		}
-		j.draft, j.reader, j.request = nil, nil, invoicing.DraftRequest{}
+		j.draft, j.reader, j.books, j.request = nil, nil, nil, invoicing.DraftRequest{}
 	}
 	return nil
 }
@@ -225,6 +226,9 @@ func (b *batch) setSpan(ctx context.Context, j *job) (err error) {
 
 // setBook chooses a stored book for the job. done means that the customer needs no new invoice.
 func (b *batch) setBook(ctx context.Context, j *job, issued []*cretov1.Invoice) (done bool, err error) {
+	if j.books, err = b.versionsFor(ctx, j.loc, j.from, j.to); err != nil {
+		return false, err
+	}
 	book, err := b.chooseBook(ctx, j)
 	if _, ok := errors.AsType[*invoicing.Error](err); ok {
 		if active, failed := b.activeBefore(ctx, j, j.to); failed != nil || active {

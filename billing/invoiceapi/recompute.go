@@ -126,9 +126,10 @@ func (r *restater) prices(ctx context.Context, x *stretch, p *span) (*price.Book
 		return book, x.last.meters, err
 	}
 	ids, err := r.planBooks(ctx, r.customer, x.from, x.to)
-	if err == nil {
-		_, err = r.activeBooks(ctx)
+	if err != nil {
+		return nil, nil, err
 	}
+	books, err := r.versionsFor(ctx, r.loc, x.from, x.to)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -136,7 +137,7 @@ func (r *restater) prices(ctx context.Context, x *stretch, p *span) (*price.Book
 	if len(ids) == 1 {
 		id = ids[0]
 	}
-	version := r.versionUntil(id, x.to)
+	version := books.until(id, x.to)
 	if version == nil {
 		r.warn(invoicing.Notice, "%s has no invoice and is not billed, because price book %q starts later", r.describe(x), id)
 		return nil, nil, nil

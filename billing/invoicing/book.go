@@ -135,7 +135,7 @@ func (s *Service) BookStatus(ctx context.Context, inv *invoice.Invoice) (string,
 	}
 	var problem string
 	err = s.call(ctx, func(ctx context.Context, cl Client) (err error) {
-		problem, err = bookProblem(ctx, cl, ref.tenant[:], ref.book, ref.from, ref.to)
+		problem, err = bookProblem(ctx, cl, ref, inv.Terms)
 		return err
 	})
 	switch {
@@ -150,8 +150,8 @@ func (s *Service) BookStatus(ctx context.Context, inv *invoice.Invoice) (string,
 }
 
 // bookProblem asks the ledger why a price book cannot price a period; "" if it can.
-func bookProblem(ctx context.Context, cl Client, tenant []byte, hash nhi.Digest, from, to int64) (string, error) {
-	r, err := cretov1.NewBillingServiceClient(cl).GetBook(ctx, &cretov1.GetBookRequest{Tenant: tenant, Sha256: hash[:]})
+func bookProblem(ctx context.Context, cl Client, ref invoiceRef, terms *invoice.Terms) (string, error) {
+	r, err := cretov1.NewBillingServiceClient(cl).GetBook(ctx, &cretov1.GetBookRequest{Tenant: ref.tenant[:], Sha256: ref.book[:]})
 	if isAbsent(err) {
 		return "the price book has not been proposed", nil
 	}
@@ -162,5 +162,18 @@ func bookProblem(ctx context.Context, cl Client, tenant []byte, hash nhi.Digest,
 	if b.UntilNs != nil {
 		until = b.GetUntilNs()
 	}
-	return (&billing.Book{Effective: b.GetEffectiveNs(), Activated: b.GetActivatedIndex()}).Problem(until, from, to), nil
+	book := billing.Book{Effective: b.GetEffectiveNs(), Activated: b.GetActivatedIndex()}
+	problem := book.Problem(until, ref.from, ref.to)
+	if problem == "" || terms == nil {
+		return problem, nil
+	}
+	who, err := nhi.ParseID(terms.Customer)
+	if err != nil {
+		return "", err
+	}
+	loc, err := CustomerZone(ctx, cl, ref.tenant, who)
+	if err != nil {
+		return "", err
+	}
+	return book.ProblemIn(loc, until, ref.from, ref.to), nil
 }

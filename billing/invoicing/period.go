@@ -118,6 +118,15 @@ func billingZone(ctx context.Context, cl Client, tenant nhi.ID, zone string) (*t
 	return loc, nil
 }
 
+// CustomerZone returns the zone of a customer's dates.
+func CustomerZone(ctx context.Context, cl Client, tenant, customer nhi.ID) (*time.Location, error) {
+	r, err := cretov1.NewCustomerServiceClient(cl).GetCustomer(ctx, &cretov1.GetCustomerRequest{Tenant: tenant[:], Id: customer[:]})
+	if err != nil {
+		return nil, err
+	}
+	return billingZone(ctx, cl, tenant, r.GetCustomer().GetZone())
+}
+
 // listInvoices returns all invoices of a customer.
 func listInvoices(ctx context.Context, cl Client, tenant, customer nhi.ID) ([]*cretov1.Invoice, error) {
 	req := &cretov1.ListInvoicesRequest{Tenant: tenant[:], Customer: customer[:]}

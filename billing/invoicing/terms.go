@@ -1,7 +1,6 @@
 package invoicing
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -85,8 +84,7 @@ func (s *Service) fetchTerms(ctx context.Context, req *DraftRequest, meters []ag
 		if t.Funds, err = OpenFunds(ctx, cl, h.Tenant, customer, h.To); err != nil {
 			return err
 		}
-		hash := book.Hash()
-		if err := s.addFees(ctx, cl, h, customer, until, hash[:], book.Currency, t); err != nil {
+		if err := s.addFees(ctx, cl, h, customer, until, book, book.Currency, t); err != nil {
 			return err
 		}
 		return StateAllowances(t, book, meters, earlier.Allowances, earlier.Billed, h.From, until, h.To)
@@ -198,7 +196,7 @@ func AddFees(ctx context.Context, cl grpc.ClientConnInterface, h *verify.Complet
 
 // addFees adds what the customer's subscriptions cost, and what they include. If earlier invoices have billed the log's time until some moment,
 // only the fees since then are due, and what was included until then is noted.
-func (s *Service) addFees(ctx context.Context, cl grpc.ClientConnInterface, h *verify.CompletenessHeader, customer nhi.ID, until int64, book []byte, currency string, t *invoice.Terms) error {
+func (s *Service) addFees(ctx context.Context, cl grpc.ClientConnInterface, h *verify.CompletenessHeader, customer nhi.ID, until int64, book *price.Book, currency string, t *invoice.Terms) error {
 	var included, before invoice.Allowances
 	ask := func(subscription []byte, from, to int64) (*cretov1.ListFeesResponse, error) {
 		return cretov1.NewBillingServiceClient(cl).ListFees(ctx, &cretov1.ListFeesRequest{Tenant: h.Tenant[:], Subscription: subscription, FromNs: from, ToNs: to})
@@ -213,7 +211,7 @@ func (s *Service) addFees(ctx context.Context, cl grpc.ClientConnInterface, h *v
 			return err
 		}
 		t.Subscribed = t.Subscribed || len(r.GetBook()) > 0
-		if b := r.GetBook(); len(b) > 0 && !bytes.Equal(b, book) {
+		if b := r.GetBook(); len(b) > 0 && book != nil && !isVersionOf(ctx, cl, h.Tenant, b, book) {
 			s.warn(Notice, "plan %s uses a different price book, %x", sub.GetPlan(), b)
 		}
 		for _, q := range r.GetIncluded() {
@@ -245,4 +243,14 @@ func (s *Service) addFees(ctx context.Context, cl grpc.ClientConnInterface, h *v
 		t.Billed.Included = before.List()
 	}
 	return nil
+}
+
+// isVersionOf reports whether a hash is that of a version of a book. A plan follows later versions.
+func isVersionOf(ctx context.Context, cl grpc.ClientConnInterface, tenant nhi.ID, hash []byte, book *price.Book) bool {
+	r, err := cretov1.NewBillingServiceClient(cl).GetBook(ctx, &cretov1.GetBookRequest{Tenant: tenant[:], Sha256: hash})
+	if err != nil { // it need not be published
+		own := book.Hash()
+		return slices.Equal(hash, own[:])
+	}
+	return r.GetBook().GetId() == book.ID
 }

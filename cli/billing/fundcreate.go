@@ -37,7 +37,7 @@ func (o *fundOptions) flags(c *cobra.Command, name string) {
 	f.Uint8Var(&b.Months, "renew", 0, "renew with the same amount and price after this many `months`")
 	f.Uint8Var(&b.Rollover, "rollover", 0, "`percent` of unused credit to roll over to the next term")
 	f.StringVar(&o.rolloverMax, "rollover-max", "", "maximum amount to roll over")
-	f.StringVar(&b.Zone, "zone", "", "time zone for dates and renewals (default UTC)")
+	f.StringVar(&b.Zone, "zone", "", "time zone for dates and renewals (default: the customer's)")
 }
 
 func newWalletCreateCmd(env *cmdenv.Env) *cobra.Command {
@@ -101,6 +101,15 @@ func createFund(ctx context.Context, env *cmdenv.Env, o *fundOptions, customer, 
 	}
 	if b.ID, err = cmdenv.NewID(); err != nil {
 		return err
+	}
+	if b.Zone == "" {
+		loc, err := customerZone(ctx, env, b.Customer)
+		if err != nil {
+			return err
+		}
+		if loc != time.UTC {
+			b.Zone = loc.String()
+		}
 	}
 	if b.Start, err = o.instant("start", o.start); err != nil {
 		return err

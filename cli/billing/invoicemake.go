@@ -47,7 +47,7 @@ between --from and --to from the cluster (default: the current month by ledger t
 or --to, the result is a preview and cannot be issued.
 
 With --customer and no --log, only that customer's events are read, and --book defaults to the book
-of the customer's plan or the only active one.`,
+of the customer's plan or the only active one. A date is then midnight in the customer's time zone.`,
 		Example: "  creto invoice make --customer Acme\n" +
 			"  creto invoice make --log november.creto-complete --book prices.yaml --tax VAT=19 --number 2026-0117 --buyer 'Example Ltd' --out november.json",
 		Args: cmdenv.NoArgs,
@@ -107,6 +107,15 @@ func (o *makeOptions) onCluster() bool { return o.customer != "" && o.log == "" 
 // does not allow that, it fetches the period into a temporary file.
 func previewInvoice(ctx context.Context, env *cmdenv.Env, o makeOptions) error {
 	o.details.Preview = o.to == ""
+	if o.customer != "" && o.from+o.to != "" {
+		id, err := resolveCustomer(ctx, env, o.customer)
+		if err == nil {
+			err = setCustomerDates(ctx, env, id, &o.from, &o.to)
+		}
+		if err != nil {
+			return err
+		}
+	}
 	from, to, err := cmdenv.TimeRange(o.from, o.to)
 	if err != nil {
 		return err

@@ -358,6 +358,9 @@ subscription.set on the root account.`,
 					return err
 				}
 			}
+			if err := setCustomerDates(c.Context(), env, b.Customer, &start, &trial); err != nil {
+				return err
+			}
 			for _, t := range []struct {
 				flag, text string
 				to         *int64
@@ -390,8 +393,8 @@ subscription.set on the root account.`,
 	f.StringVar(&at, "at", "", "account to charge; must be under the customer's account")
 	f.StringVar(&external, "external-id", "", "the subscription's ID in Lago events; a CloudEvent's subject names a customer instead")
 	f.Uint8Var(&b.Anchor, "anchor", 0, "day of the month on which periods begin (default: the start day)")
-	f.StringVar(&start, "start", "", "start time (default: now)")
-	f.StringVar(&trial, "trial-end", "", "end of the free trial")
+	f.StringVar(&start, "start", "", "start time, or a date in the customer's time zone (default: now)")
+	f.StringVar(&trial, "trial-end", "", "end of the free trial: a time, or a date in the customer's time zone")
 	return c
 }
 

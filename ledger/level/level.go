@@ -220,5 +220,6 @@ const (
 
 	Restatements   = V9 // an invoice bills uninvoiced months, and can take back credit that has rolled over
 	CustomerCredit = V9 // a negative total reduces the amount due on the customer's later invoices
-	TrialEnds      = V9 // in a trial, a change for the end of the period takes effect at the trial's end
+	TrialEnds      = V9 // trials and paused days cost nothing, and a plan of another length can start at once
+	CustomerDates  = V9 // a price book's date is midnight in the zone of the invoice's customer
 )
