@@ -8,6 +8,7 @@ import (
 
 	"github.com/creto-systems/creto/billing/invoice"
 	"github.com/creto-systems/creto/billing/invoicing"
+	"github.com/creto-systems/creto/billing/stripe"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/aggregate"
 	"github.com/creto-systems/creto/meter/customer"
@@ -104,7 +105,8 @@ func (r *restater) compute(ctx context.Context, x *stretch, b *basis, funds []in
 }
 
 // prices returns the book and the meters of a stretch. An invoice keeps its own. The book is nil for
-// a month without an invoice that has nothing to bill, or that is before the book's first version.
+// a month without an invoice that has nothing to bill, that Stripe has billed, or that is before the
+// book's first version.
 func (r *restater) prices(ctx context.Context, x *stretch, p *span) (*price.Book, []aggregate.Meter, error) {
 	if x.record != nil {
 		if r.lostSinceIssue(x.doc, p) {
@@ -124,6 +126,10 @@ func (r *restater) prices(ctx context.Context, x *stretch, p *span) (*price.Book
 		}
 		book, err := r.book(hash)
 		return book, x.last.meters, err
+	}
+	if stripe.Exported(r.view, r.customer, p.first, p.end) {
+		r.warn(invoicing.Notice, "%s has no invoice and is not billed, because its usage was exported to Stripe", r.describe(x))
+		return nil, nil, nil
 	}
 	ids, err := r.planBooks(ctx, r.customer, x.from, x.to)
 	if err != nil {

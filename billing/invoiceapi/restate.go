@@ -140,7 +140,7 @@ func (r *restater) restate(ctx context.Context, out *invoicing.Earlier) error {
 // leaves reports whether the request goes on without a stretch that has an error.
 func (r *restater) leaves(err error) bool {
 	_, ok := errors.AsType[*invoicing.Error](err)
-	return ok && r.req.GetLeaveReversed()
+	return ok && (r.req.GetLeaveReversed() || r.req.GetPreview())
 }
 
 // leave records that a stretch was not computed, so that the new invoice is issued and later ones do

@@ -300,3 +300,31 @@ func TestCancellationInATrialVerifiesByItsOwnLevel(t *testing.T) {
 		w.wantNet(who, "2026-01", want)
 	}
 }
+
+func TestMonthThatStripeHasBilledIsNotBilledAgain(t *testing.T) {
+	w := newWorld(t)
+	who := w.addCustomer("acme")
+	w.do(kind.StripeSet, kind.StripeSetBody{Meters: []kind.StripeMeter{{Meter: "tokens", Event: "tokens"}}})
+	w.do(kind.StripeCustomer, kind.StripeCustomerBody{Customer: who, Stripe: "cus_1"})
+	w.use(who, "tokens", 100)
+	w.do(kind.StripeCustomer, kind.StripeCustomerBody{Customer: who})
+	w.goToDay(time.February, 2)
+	w.use(who, "tokens", 20)
+	w.goToDay(time.March, 2)
+	if inv, warnings := w.bill(who, "2026-02"); inv.Net != "1.00" || !strings.Contains(warnings, "January 2026 has no invoice and is not billed") {
+		t.Errorf("got %s with the warnings %q, want 1.00 and one about January", inv.Net, warnings)
+	}
+}
+
+func TestCanceledCustomerIsSkipped(t *testing.T) {
+	w := newWorld(t)
+	w.activate(strings.Replace(testBook, "id: standard", "id: other", 1))
+	w.do(kind.PlanSet, kind.PlanBody{Name: "booked", Version: 1, Currency: "EUR", Months: 1, Book: w.book.Hash()})
+	who := w.addCustomer("acme")
+	w.subscribeTo(who, "first", "booked")
+	w.changeTo("")
+	w.goToDay(time.March, 2)
+	if r := must(w.service.IssueInvoice(t.Context(), w.request(who, "2026-02")))(t); !r.GetNothingToBill() {
+		t.Errorf("got %v, want nothing to bill", r)
+	}
+}

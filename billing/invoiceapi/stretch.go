@@ -228,6 +228,11 @@ func (r *restater) touch(ctx context.Context, list []*stretch) error {
 		for _, t := range reversals {
 			mark(t.used, t.used+1, causeReversal)
 		}
+		for _, t := range r.reversals {
+			if t.index >= known.reversals && t.used == 0 && t.target < record.GetEndIndex() {
+				r.warn(invoicing.Notice, "reversed leaf %d has been pruned or lost; if it was this customer's usage, refund it with `creto invoice credit`", t.target)
+			}
+		}
 		// The rest of a billing period subtracts what this one would be now.
 		if doc := r.docs[record.GetNumber()]; doc != nil && isOld(doc) && r.isContinued(record) {
 			mark(last.period, last.to, "")
@@ -321,7 +326,8 @@ func (r *restater) touchReassigned(list []*stretch, since uint64) error {
 		}
 		for _, x := range list {
 			// Without a first leaf, nothing says that a pruned month had such usage.
-			if x.overlaps(from, to) && (a.first != 0 || r.wholeFrom == 0 || x.period >= from) {
+			pruned := 0 < a.first && a.first < min(r.wholeFrom, x.record.GetEndIndex()) && x.from < to
+			if pruned || x.overlaps(from, to) && (a.first != 0 || r.wholeFrom == 0 || x.period >= from) {
 				x.touch(causeAssignment)
 			}
 		}

@@ -98,18 +98,23 @@ func collect(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.Decision {
 // metered reports whether the customer's usage was exported to Stripe at any point from the start
 // of an invoice's period until it was issued. The time after the period counts because usage is
 // also exported when an external ID is assigned.
-func metered(v ledger.View, row *billing.Invoice) (found bool) {
+func metered(v ledger.View, row *billing.Invoice) bool {
+	return Exported(v, row.Body.Customer, row.Body.First, row.Issued)
+}
+
+// Exported reports whether a customer's usage was exported to Stripe at any of the leaves [first, end).
+func Exported(v ledger.View, customer nhi.ID, first, end uint64) (found bool) {
 	check := func(index uint64) (more bool) {
-		if found || index >= row.Issued {
+		if found || index >= end {
 			return false
 		}
 		conn, _, connected := LookupConnection(v, index)
-		_, _, linked := LookupCustomer(v, row.Body.Customer, index)
+		_, _, linked := LookupCustomer(v, customer, index)
 		found = connected && linked && len(conn.Meters) > 0
 		return !found
 	}
-	check(row.Body.First)
-	connections.Leaves(v, connectionKey, row.Body.First, check)
-	links.Leaves(v, row.Body.Customer[:], row.Body.First, check)
+	check(first)
+	connections.Leaves(v, connectionKey, first, check)
+	links.Leaves(v, customer[:], first, check)
 	return found
 }
