@@ -74,7 +74,7 @@ func TestPartlyInvoicedPeriodKeepsItsUnusedUnits(t *testing.T) {
 
 func TestAllowanceCoversTheDayOfAResume(t *testing.T) {
 	for change, want := range map[kind.Change]string{kind.ChangeNow: "50", kind.ChangeProrated: "11"} { // 3 of 28 days
-		w := newWorld(t)
+		w := newWorldAt(t, level.V8) // from level 9, both prorate
 		who := w.addCustomer("acme")
 		w.goToDay(time.January, 2)
 		w.subscribeTo(who, "first", "pro")

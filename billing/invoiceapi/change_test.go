@@ -11,6 +11,7 @@ import (
 	"github.com/creto-systems/creto/billing/invoice"
 	"github.com/creto-systems/creto/billing/invoicing"
 	"github.com/creto-systems/creto/ledger/ledgertest"
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/price"
 	"github.com/creto-systems/creto/nhi"
@@ -20,7 +21,11 @@ import (
 // newSubscriber has used 150 tokens and a peak of 150 in the period from 20 January, which has 31
 // days and includes 100 of each. The plans "small" and "large" include 10 and 400. It is 2 February.
 func newSubscriber(t *testing.T, fund *kind.FundBody) (w *world, who nhi.ID, tokens uint64) {
-	w = newWorld(t)
+	return newSubscriberAt(t, level.Supported, fund)
+}
+
+func newSubscriberAt(t *testing.T, active uint32, fund *kind.FundBody) (w *world, who nhi.ID, tokens uint64) {
+	w = newWorldAt(t, active)
 	for name, n := range map[string]uint64{"small": 10, "medium": 100, "large": 400} {
 		w.do(kind.PlanSet, kind.PlanBody{
 			Name: name, Version: 1, Currency: "EUR", Months: 1, Fees: []kind.Fee{{Name: "base", Amount: 31 * n}},

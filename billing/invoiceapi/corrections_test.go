@@ -164,7 +164,7 @@ func TestChangeCountsOnceWhicheverInvoiceIsBilledAgain(t *testing.T) {
 	for percent, want := range map[string]string{"": "31.25", "20": "22.2"} {
 		t.Run("discount "+percent, func(t *testing.T) {
 			acrossUpgrade(t, func(t *testing.T, recorded []json.RawMessage) {
-				w, who, _ := newSubscriber(t, nil)
+				w, who, _ := newSubscriberAt(t, level.V8, nil) // without credit, invoices can be voided in any order
 				w.recorded = recorded
 				bill := func(i int) (*invoice.Invoice, string) {
 					return w.bill(who, fmt.Sprint("2026-0", i+1), func(o *cretov1.InvoiceOptions) {
