@@ -85,7 +85,8 @@ func (r *restater) firstUse() (int64, error) {
 }
 
 // billable returns the stretches that the new invoice can settle. A month without an invoice is one if
-// the customer existed in it, and the cluster could restate. The first invoice names the others.
+// the customer existed in it, and the cluster could restate. The first invoice names the others, and
+// so does the one after an assignment.
 func (r *restater) billable(ctx context.Context) ([]*stretch, error) {
 	if r.req.GetPreview() || r.view.Active() < level.Restatements {
 		return r.stretches(r.own.from), nil
@@ -95,7 +96,12 @@ func (r *restater) billable(ctx context.Context) ([]*stretch, error) {
 		return nil, err
 	}
 	start := max(first, r.upgrade.time)
-	if !slices.ContainsFunc(r.issued, func(i *cretov1.Invoice) bool { return i.GetIssuedIndex() >= r.upgrade.index }) {
+	var issued uint64
+	for _, i := range r.issued {
+		issued = max(issued, i.GetIssuedIndex())
+	}
+	assigned, err := r.reassignments(r.customer, issued)
+	if err == nil && (issued == 0 || issued < r.upgrade.index || len(assigned) > 0) {
 		err = r.warnUnbilled(ctx, first, start)
 	}
 	return r.stretches(start), err

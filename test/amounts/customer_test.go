@@ -42,6 +42,7 @@ type story struct {
 	issued      []*invoice.Invoice
 	upgraded    bool
 	upgradedAt  uint64
+	upgradeTime time.Time
 }
 
 var (
@@ -80,7 +81,7 @@ func newStory(t testing.TB, seed uint64, seen map[string]int) (s *story, stop fu
 	s.upgraded = s.random.IntN(4) > 0
 	s.p, stop = newProduct(t, map[bool]uint32{false: level.V8, true: level.Supported}[s.upgraded])
 	p, zone := s.p, []string{"UTC", "Europe/Berlin"}[s.random.IntN(2)]
-	s.a = account{zone: must(time.LoadLocation(zone)), discounts: map[time.Time]int64{}}
+	s.a = account{zone: must(time.LoadLocation(zone)), discounts: map[time.Time]int64{}, unbilled: map[time.Time]bool{}}
 	if zone != "UTC" {
 		p.accepted(p.Submit(p.SystemEvent(p.Admin, kind.Zone, kind.ZoneBody{Zone: zone, Rules: must(os.ReadFile("../../meter/testdata/Europe_Berlin.tzif"))}))[0])
 	}
@@ -284,6 +285,7 @@ func (s *story) upgrade() bool {
 	}
 	s.run()
 	s.say("upgrade")
+	s.upgradeTime = s.now
 	order := s.p.Sign(s.p.SystemEvent(s.p.Admin, ledger.KindFinalize, &ledger.FinalizeBody{Level: level.V9}))
 	s.p.Apply(&ledger.Command{Type: ledger.CommandActivate, Active: level.V9, Order: order})
 	s.p.read(func(snap *ledger.Snapshot) { s.upgraded, s.upgradedAt = true, must(snap.Head(s.p.Slot)).Size })
@@ -331,6 +333,7 @@ func (s *story) bill(month time.Time) *invoice.Invoice {
 	if r.GetNothingToBill() {
 		s.say("nothing to bill for %s", month.Month())
 		delete(s.a.discounts, month)
+		s.a.unbilled[month] = !s.upgraded || month.AddDate(0, 1, 0).Before(s.upgradeTime)
 		return nil
 	}
 	return s.add(must(invoicing.Parse([]byte(r.GetDocument()))))

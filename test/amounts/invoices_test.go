@@ -84,6 +84,12 @@ func (r *run) voidAndBill(a, b int) bool {
 	if len(list) == 0 {
 		return false
 	}
+	for i, x := range list { // the ledger keeps an invoice whose credit an earlier month's has used
+		grants := func(y *bill) bool { return number(y.issued.Total).Sign() < 0 }
+		if x.issued.Details.Credit != "" && slices.ContainsFunc(list[i+1:], grants) {
+			return false
+		}
+	}
 	r.replace(list[len(list)-1-a%min(len(list), 4)])
 	return true
 }

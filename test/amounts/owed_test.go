@@ -15,6 +15,7 @@ type account struct {
 	plan      *contract
 	discounts map[time.Time]int64 // percent, by month
 	credit    *credit
+	unbilled  map[time.Time]bool // the months before the upgrade that have no invoice
 }
 
 type use struct {
@@ -151,7 +152,9 @@ func (a *account) billable() map[time.Time]int64 {
 		period, units := a.included(u.at)
 		free := min(u.units, max(0, units-used[period]))
 		used[period] += free
-		byMonth[a.month(u.at)] += u.units - free
+		if month := a.month(u.at); !a.unbilled[month] {
+			byMonth[month] += u.units - free
+		}
 	}
 	return byMonth
 }
