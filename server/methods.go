@@ -149,7 +149,7 @@ var methods = map[string]rule{
 	cretov1.InvoiceService_GetInvoiceDocument_FullMethodName: of(roles.InvoiceRead),
 	cretov1.InvoiceService_StreamEvidence_FullMethodName:     of(roles.InvoiceRead),
 	cretov1.AllowanceService_ListAllowances_FullMethodName:   of(roles.MeterBilling),
-	cretov1.AllowanceService_ListCorrections_FullMethodName:  of(roles.MeterBilling),
+	cretov1.AllowanceService_ListCorrections_FullMethodName:  of(roles.InvoiceRead), // it has the lines of invoices
 	cretov1.InvoiceService_GetBookText_FullMethodName:        of(roles.MeterSplit),
 
 	cretov1.StripeService_GetStripe_FullMethodName:           of(roles.MeterBilling),
