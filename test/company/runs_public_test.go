@@ -124,9 +124,7 @@ func TestRunInPublicRepository(t *testing.T) {
 
 	t.Log("So does a copy of an uploaded file.")
 	mails = len(c.mail.Mails())
-	waiting = startRun(t, ada.with("PATH=/usr/bin:/bin"), []string{
-		"run", "--sandbox", "coder", "--secret", "gitea-token", "--repo", shopURL, "--wait", "--upload", job.path("upload"), "--", "sh", "-c", "mv plan roadmap && git add . && git commit -qm Roadmap",
-	})
+	waiting = startRun(t, ada.with("PATH=/usr/bin:/bin"), claude("Rename the plan", "--upload", job.path("upload")))
 	wantText(t, ben.decide(t, c.awaitRequest(t, mails, "may publish a credential", waiting.ended), "deny"), "has a copy of an uploaded file")
 	wantText(t, (<-waiting.ended).String(), "(exit code 8)")
 	wantNone(t, "the repository", s.published(t), secrets...)

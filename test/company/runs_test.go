@@ -65,6 +65,7 @@ var tasks = map[string][]string{
 	},
 	"Fix it in public":  {fixInPublic},
 	"Add the key":       {"echo ghp_$KEY >config && git add config && git commit -qm Configure"},
+	"Rename the plan":   {"mv plan roadmap && git add . && git commit -qm Roadmap"},
 	"Answer the review": {answerReview},
 	"Sign nothing":      {"echo unsigned >status && git commit -qam Unsigned && echo draft >notes && echo logo-2 >logo.bin"},
 	"Rebase on main":    {"git rebase -X theirs origin/main"},
