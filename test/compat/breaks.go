@@ -100,7 +100,7 @@ var Breaks = []Break{
 	script(setStrict, "strict.txt", "exec creto tenant set --member-default", "exec creto tenant set --strict"),
 	{Changelog: setStrict, Test: "TestCommandsAndFlags", Report: "creto tenant set --member-default: removed"},
 	script(readTokens, "agent.txt", "! stdout ' live '", "! stdout ' (bot|sub) .* live '"),
-	script(readTokens, "token.txt", `! stdout '"status": "live"'`, `stdout -count=1 '"status": "live"'`),
+	script(readTokens, "token.txt", `! stdout '"status": "live"'`, `! stdout $SERVICE'"[^}]*"status": "live"'`),
 	script(tokensExpire, "registrar.txt", "auditor --out auditor-token", "auditor --ttl 9000h --out auditor-token"),
 	script(tokensExpire, "tenant.txt", "--out second-token", "--role auditor --out second-token"),
 	script(tokensExpire, "tokenexpiry.txt", "--out reader", "--role auditor --out reader"),
