@@ -86,7 +86,7 @@ func TestSuccessfulResultLosesTheKeysOfTheURL(t *testing.T) {
 		`POST \/s\/MARK-in-the-path\/mcp`:   `POST \/s\/[redacted]\/mcp`,
 		"the key is MARK-in-the-query":      "the key is [redacted]",
 		"the parts are s, MARK-in-the-path": "the parts are s, [redacted]",
-		"the project is an-ordinary-id":     "the project is an-ordinary-id",
+		"a key can be an-ordinary-id":       "a key can be [redacted]",
 		"see https://mcp.example/help/mcp":  "see https://mcp.example/help/mcp",
 	} {
 		response := &jsonrpc.Response{Result: json.RawMessage(`{"text":"` + text + `"}`)}

@@ -105,7 +105,8 @@ func withoutSecrets(msg jsonrpc.Message, secrets func() redact.Secrets, keys []s
 }
 
 // keysIn returns the credentials that a result quotes, as a tool does that describes its own request.
-// Each of values is a credential or a URL.
+// Each of values is a credential or a URL. A project's ID in a URL cannot be told from a key, so it
+// counts as one.
 func keysIn(result []byte, values []string) (found redact.Secrets) {
 	quotes := func(text string) bool {
 		return len(text) >= minResultKey && slices.ContainsFunc(jsonSpellings(text), func(s string) bool { return bytes.Contains(result, []byte(s)) })
@@ -115,9 +116,9 @@ func keysIn(result []byte, values []string) (found redact.Secrets) {
 		if u, err := url.Parse(value); err == nil && u.Host != "" {
 			parts := redact.InURL(value)
 			if quotes(u.EscapedPath()) || quotes(u.RawQuery) {
-				found = append(found, parts...)
+				found = append(found, parts...) // also the short ones
 			}
-			keys = append(redact.Sent(&http.Request{URL: u}), slices.DeleteFunc(parts, mayBeID)...)
+			keys = append(redact.Sent(&http.Request{URL: u}), parts...)
 		}
 		for _, key := range keys {
 			if quotes(key) {
@@ -126,14 +127,6 @@ func keysIn(result []byte, values []string) (found redact.Secrets) {
 		}
 	}
 	return found
-}
-
-// mayBeID reports whether a part of a URL is written like a project's name or ID, which the agent
-// needs: in one case, and as a UUID or shorter than a key of 128 bits.
-func mayBeID(part string) bool {
-	const hexKeyLength = 32
-	hasOneCase := part == strings.ToLower(part) || part == strings.ToUpper(part)
-	return hasOneCase && !slices.ContainsFunc(strings.Split(part, "-"), func(word string) bool { return len(word) >= hexKeyLength })
 }
 
 // jsonSpellings returns a text as JSON encoders write it, some of which escape / or &.
