@@ -253,3 +253,39 @@ func TestTokenReservations(t *testing.T) {
 	b.want(bot, settle(b.want(bot, reserve, reservation("h", "0.01", "EUR"), 200)), `{"amount": "0.95"}`, 200)
 	b.want(bot, reserve, reservation("i", "0.06", "EUR"), 403, "refusal.remaining=0.05")
 }
+
+func TestScaledAmountsNeedTheirUnit(t *testing.T) {
+	lane.Integration(t)
+	b := newBudgetTest(t)
+	b.byAuthority(meterkind.Set, &meterkind.QuotaBody{Account: b.bot.account, Meter: "gpu_seconds", Period: meterkind.Total, Limit: 100_000, Mode: meterkind.Block})
+	record := func(id, quantity string, status int) string {
+		t.Helper()
+		return b.want(b.bot.token, "POST /usage", `{"usage": [{"id": "`+id+`", "quantities": [{`+quantity+`}]}]}`, status)["detail"]
+	}
+	reserve := func(amount string, status int, pairs ...string) map[string]string {
+		t.Helper()
+		return b.want(b.bot.token, "POST /reservations", `{"idempotency_key": "`+amount+`", "meter": "gpu_seconds", "amount": "`+amount+`"}`, status, pairs...)
+	}
+	wantText := func(got, want string) {
+		t.Helper()
+		if !strings.Contains(got, want) {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+	wantText(record("a", `"meter": "gpu_seconds", "n": 10`, 400), "write 10s, or 0.01s")
+	wantText(record("a", `"meter": "cost_eur", "n": 5`, 400), "write 5EUR")
+	wantText(record("a", `"meter": "gpu_seconds", "amount": "10"`, 400), "write 10s")
+	wantText(record("a", `"meter": "gpu_seconds", "amount": "10GB"`, 400), `the unit of meter gpu_seconds is "s"`)
+	wantText(record("a", `"meter": "gpu_seconds", "amount": "10s", "n": 1`, 400), "set only one")
+	record("a", `"meter": "gpu_seconds", "amount": "10s"`, 200)
+	record("a", `"meter": "gpu_seconds", "amount": "10.0"`, 200) // a repetition
+	record("b", `"meter": "cost_eur", "amount": "0.5EUR"`, 200)
+	wantText(record("c", `"meter": "gpu_seconds", "amount": "91s"`, 403), "cannot record 91 s of gpu_seconds")
+
+	wantText(reserve("20", 400)["detail"], "write 20s")
+	settle := "POST /reservations/" + reserve("20s", 200, "amount=20s")["reservation_id"] + "/settle"
+	wantText(reserve("71s", 403)["detail"], "has 70 s left of 100 s of gpu_seconds")
+	b.want(b.bot.token, settle, `{"amount": "5"}`, 400)
+	b.want(b.bot.token, settle, `{"amount": "2.5"}`, 200, "spent=2.5s", "released=17.5s")
+	wantText(b.want(b.bot.token, settle, `{"amount": "3s"}`, 409)["detail"], "settled with 2.5s")
+}

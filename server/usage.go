@@ -19,7 +19,7 @@ type usageService struct {
 func newUsageService(s *Server) usageService {
 	return usageService{identities: newIdentityService(s), Service: &usageapi.Service{
 		LedgerID: s.identity.LedgerID, Now: s.now, Token: signer{s}.token, Commit: signer{s}.commitUsage, CustomerAccount: customerCreator(s).Account,
-		Splitter: declarations{s}.splitter,
+		Splitter: declarations{s}.splitter, View: s.View,
 	}}
 }
 

@@ -3,7 +3,6 @@ package meter
 import (
 	"cmp"
 	"context"
-	"strconv"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -351,7 +350,7 @@ func closeWithToken(ctx context.Context, env *cmdenv.Env, cl *creto.Client, tena
 	if err != nil {
 		return err
 	}
-	text := strconv.FormatUint(n, 10)
+	text := m.Spell(n)
 	if currency, ok := money.Currency(m.Name); ok && m.Definition.GetStandard() {
 		text = money.Number(n, currency)
 	}

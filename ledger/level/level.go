@@ -218,6 +218,8 @@ const (
 	RepositoryProperties = V9 // a tool call that changes custom properties on GitHub has the effect git-force-push
 	RaisesByToken        = V9 // a limit that a token sets keeps its temporary raises
 
+	AmountUnits = V9 // the APIs refuse an amount without a unit for a meter with a scale; Apply does not change
+
 	Restatements   = V9 // an invoice bills uninvoiced months, and can take back credit that has rolled over
 	CustomerCredit = V9 // a negative total reduces the amount due on the customer's later invoices
 	TrialEnds      = V9 // trials and paused days cost nothing, and a plan of another length can start at once

@@ -9,13 +9,14 @@ import (
 
 	"github.com/creto-systems/creto/ledger/verify"
 	meter "github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/meter/limits"
 	"github.com/creto-systems/creto/meter/money"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
-// Exhausted returns the API error for a reservation that a quota or a budget refused. currency is
+// Exhausted returns the API error for a reservation of m that a quota or a budget refused. currency is
 // empty unless the meter counts money.
-func Exhausted(q *meter.Refusal, currency, hint string) error {
+func Exhausted(q *meter.Refusal, m limits.Meter, currency, hint string) error {
 	d := &cretov1.LimitRefusal{
 		Currency: currency, Meter: q.Meter, Period: q.Period.Span(q.Last), ResetsAtNs: q.ResetsAt,
 		Limit: number(q.Limit, currency), Held: number(q.Open, currency), Remaining: number(q.Remaining, currency), Requested: number(q.Want, currency),
@@ -27,19 +28,29 @@ func Exhausted(q *meter.Refusal, currency, hint string) error {
 		d.LinkId = q.Link.String()
 	}
 	info := Info(verify.OutcomeQuotaExhausted.String(), hint+"; retry with a new idempotency key")
-	return Status(codes.PermissionDenied, quotaMessage("reserve", q, currency), d, info).Err()
+	return Status(codes.PermissionDenied, quotaMessage("reserve", q, m, currency), d, info).Err()
 }
 
-func quotaMessage(verb string, q *meter.Refusal, currency string) string {
+// InUnit returns the message of a refusal by a quota, with the unit of a meter that the tenant has defined.
+func (r *Refusal) InUnit(m limits.Meter) string {
+	return quotaMessage(r.verb, r.Meter, m, r.Currency)
+}
+
+func quotaMessage(verb string, q *meter.Refusal, m limits.Meter, currency string) string {
 	level, unit := "account "+q.Account.String(), currency
 	if q.Account.IsZero() {
 		level = "delegation " + q.Link.String()
 	}
-	if unit == "" {
+	amount := func(n uint64) string { return number(n, currency) }
+	switch {
+	case currency != "":
+	case m.Definition.GetScale() > 0:
+		amount, unit = m.InUnit, "of "+q.Meter
+	default:
 		unit = q.Meter
 	}
 	message := fmt.Sprintf("cannot %s %s %s: %s has %s left of %s %s/%s",
-		verb, number(q.Want, currency), unit, level, number(q.Remaining, currency), number(q.Limit, currency), unit, q.Period.Span(q.Last))
+		verb, amount(q.Want), unit, level, amount(q.Remaining), amount(q.Limit), unit, q.Period.Span(q.Last))
 	if q.ResetsAt != 0 {
 		message += " until " + time.Unix(0, q.ResetsAt).UTC().Format(time.RFC3339)
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/creto-systems/creto/ledger/verify"
 	messaging "github.com/creto-systems/creto/messaging/kind"
 	meter "github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/meter/limits"
 	"github.com/creto-systems/creto/meter/money"
 	"github.com/creto-systems/creto/nhi/canon"
 	"github.com/creto-systems/creto/nhi/registry"
@@ -38,6 +39,7 @@ type Refusal struct {
 	Rule    string // the rule's name, or its text if the detail has nothing else; empty for the meter and messaging
 
 	Currency string // of the budget that refused the event; empty for any other cause
+	verb     string // what a quota refused
 
 	// At most one of these is set, by the type of the detail.
 	Policy    *ledger.PolicyRefusal
@@ -102,12 +104,13 @@ func (r *Refusal) setMeter(kind string, d *meter.Refusal) {
 	r.Meter, r.Message = d, d.Hint
 	switch {
 	case r.Outcome == verify.OutcomeQuotaExhausted:
-		verb := "reserve"
+		r.verb = "reserve"
 		if kind == meter.Usage {
-			verb = "record"
+			r.verb = "record"
 		}
+		standard, _ := limits.StandardMeters(d.Meter)
 		r.Currency, _ = money.Currency(d.Meter)
-		r.Cause, r.Message, r.Hint = Quota, quotaMessage(verb, d, r.Currency), d.Hint
+		r.Cause, r.Message, r.Hint = Quota, r.InUnit(standard), d.Hint
 	case strings.HasSuffix(d.Hint, meter.Zone):
 		// The detail has no code, and its text is replicated state that cannot change.
 		r.Message, r.Hint = "the cluster has no rules for the time zone", "an admin adds them with `creto tenant add-zone ZONE`"

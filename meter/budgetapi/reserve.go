@@ -82,7 +82,7 @@ func (s *service) Reserve(ctx context.Context, req *cretov1.ReserveRequest) (*cr
 		GrantedAtNs: r.GetTimeNs(), Duplicate: r.GetState() == cretov1.Result_STATE_DUPLICATE, State: meter.LeaseOpen.String(),
 	}
 	if resp.Duplicate {
-		lease, _, err := s.lease(ctx, tenant, token, grant.Lease)
+		lease, _, err := s.lease(ctx, tenant, token, grant.Lease, req.GetAmount())
 		if err != nil {
 			return nil, err
 		}
@@ -157,13 +157,16 @@ func reserveUnit(v ledger.View, req *cretov1.ReserveRequest) (unit, error) {
 	if code, ok := catalog.Currency(v, req.GetMeter(), versions.Latest); ok {
 		return unit{}, invalid(fmt.Errorf("meter %s counts money; set currency to %s instead", req.GetMeter(), code))
 	}
-	return unit{meter: req.GetMeter()}, invalid(kind.CheckMeter(req.GetMeter()))
+	if err := kind.CheckMeter(req.GetMeter()); err != nil {
+		return unit{}, invalid(err)
+	}
+	return quotaUnit(v, req.GetMeter(), req.GetAmount()), nil
 }
 
 const hintReserveAgain = "reserve again, with the same idempotency key if there was one, and settle that reservation"
 
-// lease returns a reservation of the token's agent, and the unit that it had when it was made.
-func (s *service) lease(ctx context.Context, tenant nhi.ID, token *registry.Token, id uint64) (lease *meter.Lease, u unit, err error) {
+// lease returns a reservation of the token's agent, and the unit of an amount of it.
+func (s *service) lease(ctx context.Context, tenant nhi.ID, token *registry.Token, id uint64, amount string) (lease *meter.Lease, u unit, err error) {
 	err = s.view(ctx, tenant, func(v ledger.View) error {
 		var ok bool
 		lease, ok = meter.LookupLease(v, id)
@@ -174,7 +177,7 @@ func (s *service) lease(ctx context.Context, tenant nhi.ID, token *registry.Toke
 			}
 			return status.Error(codes.NotFound, unknown)
 		}
-		u.meter = lease.Meter
+		u = quotaUnit(v, lease.Meter, amount)
 		u.currency, _ = catalog.Currency(v, lease.Meter, meter.LeaseIDs(v).Leaf(id))
 		return nil
 	})
@@ -189,7 +192,7 @@ func (s *service) Settle(ctx context.Context, req *cretov1.SettleRequest) (*cret
 	if err != nil {
 		return nil, err
 	}
-	lease, u, err := s.lease(ctx, tenant, token, req.GetReservationId())
+	lease, u, err := s.lease(ctx, tenant, token, req.GetReservationId(), req.GetAmount())
 	if err != nil {
 		return nil, err
 	}
@@ -218,7 +221,7 @@ func (s *service) Settle(ctx context.Context, req *cretov1.SettleRequest) (*cret
 			return resp, resultError(r, kind.Close, u)
 		}
 		// A concurrent request closed it first.
-		if lease, _, err = s.lease(ctx, tenant, token, lease.ID); err != nil {
+		if lease, _, err = s.lease(ctx, tenant, token, lease.ID, req.GetAmount()); err != nil {
 			return nil, err
 		}
 	}

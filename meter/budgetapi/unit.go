@@ -2,11 +2,12 @@ package budgetapi
 
 import (
 	"fmt"
-	"strconv"
 
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/meter/budgets"
 	"github.com/creto-systems/creto/meter/catalog"
 	"github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/meter/limits"
 	"github.com/creto-systems/creto/meter/money"
 	"github.com/creto-systems/creto/meter/versions"
 )
@@ -15,6 +16,15 @@ import (
 type unit struct {
 	meter    string
 	currency string // empty unless the meter is a standard money meter
+
+	quota   budgets.APIMeter // set if currency is empty
+	answers limits.Meter     // the meter as the caller's amount has it
+}
+
+// quotaUnit returns the unit of a meter that is not money, for a request with an amount.
+func quotaUnit(v ledger.View, meter, amount string) unit {
+	quota := budgets.APIMeterOf(v, meter)
+	return unit{meter: meter, quota: quota, answers: quota.ReadAs(amount)}
 }
 
 func moneyUnit(v ledger.View, currency string) (unit, error) {
@@ -35,18 +45,15 @@ func (u unit) parse(text string) (uint64, error) {
 		n, err := money.ParseUnits(text)
 		return n, invalid(err)
 	}
-	n, err := strconv.ParseUint(text, 10, 63)
-	if err != nil {
-		return 0, invalid(fmt.Errorf("amount %q of meter %s is not a whole number from 0 to 2^63-1", text, u.meter))
-	}
-	return n, nil
+	n, err := u.quota.Parse(text)
+	return n, invalid(err)
 }
 
 func (u unit) format(n uint64) string {
 	if u.currency != "" {
 		return money.Number(n, u.currency)
 	}
-	return strconv.FormatUint(n, 10)
+	return u.answers.Spell(n)
 }
 
 // describe is format with the currency or meter, for messages.

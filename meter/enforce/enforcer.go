@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -64,6 +65,16 @@ type Ledger interface {
 	Send(ctx context.Context, request []byte) ([]Result, error)
 }
 
+// Meters knows the definitions of meters. An error wraps ErrAway if a definition cannot be read.
+type Meters interface {
+	// CheckMeter is asked by Budget. Nothing is spent of a meter for which it returns an error.
+	CheckMeter(meter string) error
+	// ParseAmount returns the integer that the ledger stores for an amount such as 1500 or 90s.
+	ParseAmount(meter, text string) (uint64, error)
+	// FormatAmount is the reverse of ParseAmount.
+	FormatAmount(meter string, n uint64) string
+}
+
 // Config says what an enforcer works with. Ledger is required.
 type Config struct {
 	Ledger Ledger
@@ -71,8 +82,8 @@ type Config struct {
 	Authorities Authorities
 	// Recalls tells which leases the ledger wants back; without them each is spent from until its time is over.
 	Recalls Recalls
-	// Meters, if it is set, is asked by Budget. Nothing is spent of a meter for which it returns an error.
-	Meters interface{ CheckMeter(meter string) error }
+	// Meters knows the meters' scales; without them every meter counts whole units.
+	Meters Meters
 	// Owner names who signs, and on which ledger: a journal is good for no other.
 	Owner string
 	// Journal is the file that says, after a crash, how much was spent at most. Without one a crash leaves the rest of the leases
@@ -152,6 +163,14 @@ func New(c Config) (*Enforcer, error) {
 		todo: newQueue[*pool](), rise: newQueue[*pool](), notes: newQueue[*note](), ended: make(chan struct{}),
 		held: holdings{byID: make(map[uint64]opening), early: make(map[uint64]kind.RecallReason), added: make(chan struct{}, 1), stopped: newQueue[opening]()},
 	}, nil
+}
+
+// ParseAmount is [Meters.ParseAmount].
+func (e *Enforcer) ParseAmount(meter, text string) (uint64, error) {
+	if e.cfg.Meters == nil {
+		return strconv.ParseUint(text, 10, 63)
+	}
+	return e.cfg.Meters.ParseAmount(meter, text)
 }
 
 // Budget returns what can be spent of a meter at an account. Dimensions (provider, model, …) are recorded with what is spent; keep one

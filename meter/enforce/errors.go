@@ -3,6 +3,7 @@ package enforce
 import (
 	"errors"
 	"fmt"
+	"strconv"
 	"time"
 
 	"github.com/creto-systems/creto/ledger/verify"
@@ -34,6 +35,18 @@ type DeniedError struct {
 
 // Error says what was refused, and by which level.
 func (e *DeniedError) Error() string {
+	return e.text(func(n uint64) string { return strconv.FormatUint(n, 10) })
+}
+
+// Explain is the error's text with amounts in the unit of a meter with a scale.
+func (e *Enforcer) Explain(denied *DeniedError) string {
+	if e.cfg.Meters == nil {
+		return denied.Error()
+	}
+	return denied.text(func(n uint64) string { return e.cfg.Meters.FormatAmount(denied.Meter, n) })
+}
+
+func (e *DeniedError) text(amount func(uint64) string) string {
 	if e.Outcome != verify.OutcomeQuotaExhausted {
 		return fmt.Sprintf("%s refused: %s", e.Meter, e.Outcome)
 	}
@@ -46,7 +59,7 @@ func (e *DeniedError) Error() string {
 	if r.Period == kind.Total {
 		span = "in total"
 	}
-	s := fmt.Sprintf("%s refused: %s has %d left of %d %s", e.Meter, level, r.Remaining, r.Limit, span)
+	s := fmt.Sprintf("%s refused: %s has %s left of %s %s", e.Meter, level, amount(r.Remaining), amount(r.Limit), span)
 	if r.ResetsAt != 0 {
 		s += ", until " + time.Unix(0, r.ResetsAt).UTC().Format(time.RFC3339)
 	}

@@ -69,10 +69,12 @@ func (a Amount) needsUnit(m Meter) bool {
 	return a.Plain() && m.Definition.GetScale() > 0 && a.number != 0 && a.number != kind.MaxAmount
 }
 
-// Unchecked is Stored for a caller who cannot read the meter, and cause says why. It accepts a plain
-// number, unless a standard meter of that name has a scale.
+// Unchecked is Stored for a caller who cannot read the meter, and cause says why. It accepts only a plain
+// number of a standard meter, because any other meter can have a scale.
 func (a Amount) Unchecked(meter string, cause error) (uint64, error) {
-	if standard, _ := StandardMeters(meter); !a.Plain() || a.needsUnit(standard) {
+	standard, _ := StandardMeters(meter)
+	isZero := a.Plain() && a.number == 0
+	if !isZero && (standard.Definition == nil || !a.Plain() || a.needsUnit(standard)) {
 		return 0, fmt.Errorf("%s %q needs the meter's unit and scale: %w", a.what, a.text, cause)
 	}
 	return a.number, nil

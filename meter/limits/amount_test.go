@@ -90,7 +90,7 @@ func TestSpelledLimitsAreReadBack(t *testing.T) {
 
 func TestUnreadableMeter(t *testing.T) {
 	denied := errors.New("denied")
-	for arg, want := range map[string]error{"tokens=5": nil, "tokens=2.5": denied, "gpu_seconds=5": denied, "cost_usd=5": denied} {
+	for arg, want := range map[string]error{"images=5": nil, "rows=0": nil, "rows=5": denied, "images=2.5": denied, "gpu_seconds=5": denied, "cost_usd=5": denied} {
 		meter, text, _ := strings.Cut(arg, "=")
 		a, _ := ParseAmount("amount", text)
 		if _, err := a.Unchecked(meter, denied); !errors.Is(err, want) {

@@ -3,19 +3,24 @@ package usageapi
 import (
 	"context"
 	"maps"
+	"math"
 	"slices"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/verify"
+	"github.com/creto-systems/creto/meter/catalog"
 	"github.com/creto-systems/creto/meter/dimension"
 	"github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/meter/limits"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
-// GetDimensions tells a client that signs its own usage which dimensions belong in the body.
+// GetDimensions tells a client that signs its own usage which dimensions belong in the body, and
+// the scales of its amounts.
 func (s *Service) GetDimensions(ctx context.Context, req *cretov1.GetDimensionsRequest) (*cretov1.GetDimensionsResponse, error) {
 	var link nhi.LinkID
 	if n := copy(link[:], req.GetLinkId()); n != 0 && n != len(link) {
@@ -32,7 +37,21 @@ func (s *Service) GetDimensions(ctx context.Context, req *cretov1.GetDimensionsR
 	for _, meter := range slices.Sorted(maps.Keys(declared)) {
 		resp.Declared = append(resp.Declared, &cretov1.DeclaredDimensions{Meter: meter, Names: declared[meter]})
 	}
-	return resp, nil
+	return resp, s.View(ctx, nhi.ID(req.GetTenant()), cretov1.Consistency_CONSISTENCY_STALE, func(v ledger.View, _ *cretov1.ReadInfo) error {
+		resp.Units = ownUnits(v) // the declarations were read behind a barrier
+		return nil
+	})
+}
+
+// ownUnits returns the meters whose amounts a client cannot write from the standard definitions.
+func ownUnits(v ledger.View) (units []*cretov1.MeterUnit) {
+	definitions, _ := catalog.List(v, "", math.MaxInt)
+	for _, d := range definitions {
+		if standard, _ := limits.StandardMeters(d.Name); !d.Standard && (d.Scale > 0 || standard.Definition != nil) {
+			units = append(units, &cretov1.MeterUnit{Meter: d.Name, Unit: d.Unit, Scale: uint32(d.Scale)})
+		}
+	}
+	return units
 }
 
 func splitNames(declared dimension.Declared, req *cretov1.GetDimensionsRequest) *cretov1.GetDimensionsResponse {

@@ -13,6 +13,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/edge"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/dimension"
@@ -33,6 +34,8 @@ type Service struct {
 	CustomerAccount func(ctx context.Context, tenant nhi.ID, token *registry.Token, customerID string) (nhi.ID, error)
 	// Splitter returns what separates the declared dimensions in one request under a link.
 	Splitter func(ctx context.Context, tenant nhi.ID, link nhi.LinkID) *dimension.Splitter
+	// View reads a tenant's state.
+	View func(ctx context.Context, tenant nhi.ID, c cretov1.Consistency, fn func(ledger.View, *cretov1.ReadInfo) error) error
 	// Commit signs a token's encoded events with the node's key and submits them.
 	Commit func(ctx context.Context, tenant nhi.ID, token *registry.Token, payloads [][]byte, addenda [][]nhi.Addendum) (*cretov1.SubmitResponse, error)
 }
@@ -41,6 +44,10 @@ type Service struct {
 func (s *Service) Record(ctx context.Context, req *cretov1.RecordRequest) (*cretov1.SubmitResponse, error) {
 	tenant := nhi.ID(req.GetTenant())
 	token, err := s.Token(ctx, tenant)
+	if err != nil {
+		return nil, err
+	}
+	meters, err := s.readMeters(ctx, tenant, req.GetUsage())
 	if err != nil {
 		return nil, err
 	}
@@ -55,6 +62,9 @@ func (s *Service) Record(ctx context.Context, req *cretov1.RecordRequest) (*cret
 		u, err := s.withCustomerAccount(ctx, tenant, token, u)
 		if _, refused := errors.AsType[*subaccount.Error](err); err != nil && !refused {
 			return nil, err
+		}
+		if err == nil {
+			err = meters.convert(u)
 		}
 		if err == nil {
 			p, a, err = s.Event(token, tenant, u, splitter)
@@ -78,6 +88,7 @@ func (s *Service) Record(ctx context.Context, req *cretov1.RecordRequest) (*cret
 		return nil, err
 	}
 	for k, r := range resp.GetResults() {
+		meters.explain(r)
 		out[places[k]] = r
 	}
 	resp.Results = out
@@ -109,7 +120,7 @@ func (s *Service) Event(t *registry.Token, tenant nhi.ID, u *cretov1.Usage, spli
 	}
 	// An event in somebody else's form says what has happened: to refuse it for a quota would lose it and prevent nothing. In the API's own form
 	// usage is asked for.
-	happened := len(u.GetIntent()) > 0
+	happened := isConverted(u)
 	var encode encoder
 	var externalID []byte
 	var err error

@@ -7,9 +7,10 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 	"time"
 
+	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/meter/budgets"
 	meterkind "github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/money"
 	"github.com/creto-systems/creto/nhi"
@@ -33,6 +34,9 @@ func (s *Service) RequestApproval(ctx context.Context, req *cretov1.RequestAppro
 		return nil, err
 	}
 	if r.body, r.addenda, err = requestBody(req); err != nil {
+		return nil, err
+	}
+	if r.body.Reserve, err = a.reservations(ctx, req.GetReserve()); err != nil {
 		return nil, err
 	}
 	if req.GetWithCallToken() && req.GetExecutionId() != "" {
@@ -204,7 +208,7 @@ func (s *Service) PrepareApproval(ctx context.Context, req *cretov1.PrepareAppro
 	return resp, nil
 }
 
-// requestBody returns a request's body without its action, and the addenda that it names.
+// requestBody returns a request's body without its action and reservations, and the addenda that it names.
 func requestBody(req *cretov1.RequestApprovalRequest) (*kind.RequestBody, []nhi.Addendum, error) {
 	body := &kind.RequestBody{
 		TTL: int64(time.Duration(req.GetTtlSeconds()) * time.Second), Key: sha256.Sum256([]byte(req.GetIdempotencyKey())),
@@ -215,13 +219,6 @@ func requestBody(req *cretov1.RequestApprovalRequest) (*kind.RequestBody, []nhi.
 			return nil, nil, invalid(fmt.Errorf("execution_id must be random and have at least %d bytes", minExecutionID))
 		}
 		body.Execution = sha256.Sum256([]byte("creto/execution/v1\x00" + id))
-	}
-	for _, r := range req.GetReserve() {
-		reservation, err := reservationOf(r)
-		if err != nil {
-			return nil, nil, invalid(fmt.Errorf("reserve: %w", err))
-		}
-		body.Reserve = append(body.Reserve, reservation)
 	}
 	var addenda []nhi.Addendum
 	attach := func(data []byte) (digest nhi.Digest) {
@@ -243,15 +240,34 @@ func requestBody(req *cretov1.RequestApprovalRequest) (*kind.RequestBody, []nhi.
 	return body, addenda, nil
 }
 
-func reservationOf(r *cretov1.ApprovalReservation) (out kind.Reservation, err error) {
+// reservations converts a request's amounts with the current definitions of their meters.
+func (a *agent) reservations(ctx context.Context, wanted []*cretov1.ApprovalReservation) (all []kind.Reservation, err error) {
+	if len(wanted) == 0 {
+		return nil, nil
+	}
+	err = a.read(ctx, func(s *State) error {
+		for _, r := range wanted {
+			reservation, err := reservationOf(s.View, r)
+			if err != nil {
+				return invalid(fmt.Errorf("reserve: %w", err))
+			}
+			all = append(all, reservation)
+		}
+		return nil
+	})
+	return all, err
+}
+
+func reservationOf(v ledger.View, r *cretov1.ApprovalReservation) (out kind.Reservation, err error) {
 	if (r.GetCurrency() == "") == (r.GetMeter() == "") {
 		return out, errors.New("give either a currency or a meter")
 	}
 	if out.Meter = r.GetMeter(); out.Meter != "" {
-		if out.Amount, err = strconv.ParseUint(r.GetAmount(), 10, 63); err != nil {
-			return out, fmt.Errorf("amount %q of meter %s is not a whole number from 1 to 2^63-1", r.GetAmount(), out.Meter)
+		if err := meterkind.CheckMeter(out.Meter); err != nil {
+			return out, err
 		}
-		return out, nil
+		out.Amount, err = budgets.APIMeterOf(v, out.Meter).Parse(r.GetAmount())
+		return out, err
 	}
 	currency, err := money.ParseCurrency(r.GetCurrency())
 	if err != nil {

@@ -15,6 +15,7 @@ import (
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/refusal"
 	"github.com/creto-systems/creto/ledger/verify"
+	"github.com/creto-systems/creto/meter/limits"
 	"github.com/creto-systems/creto/meter/money"
 	"github.com/creto-systems/creto/nhi/registry"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -106,7 +107,8 @@ func resultError(name string, r *cretov1.Result) error {
 	}
 	if why.Cause == refusal.Quota {
 		currency, _ := money.Currency(why.Meter.Meter)
-		return refusal.Exhausted(why.Meter, currency,
+		standard, _ := limits.StandardMeters(why.Meter.Meter)
+		return refusal.Exhausted(why.Meter, standard, currency,
 			fmt.Sprintf("a sandbox reserves %s of usage at its limits; raise the budget or lower the limits", time.Duration(kind.DepositTime)))
 	}
 	code, reason, hint := codes.PermissionDenied, kind.End("denied"), ""

@@ -10,7 +10,6 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"strconv"
 	"strings"
 	"time"
 
@@ -152,7 +151,11 @@ func (a *Approvals) request(ctx context.Context, r Request, execution string) (*
 		if !q.Account.IsZero() {
 			return nil, nil, errors.New("request approval: a token can reserve only on its own account")
 		}
-		req.Reserve = append(req.Reserve, &cretov1.ApprovalReservation{Meter: q.Meter, Amount: strconv.FormatUint(q.Amount, 10)})
+		amount, err := a.client.spell(ctx, a.tenant, q.Meter, q.Amount)
+		if err != nil {
+			return nil, nil, fmt.Errorf("request approval: %w", err)
+		}
+		req.Reserve = append(req.Reserve, &cretov1.ApprovalReservation{Meter: q.Meter, Amount: amount})
 	}
 	for {
 		resp, err := a.rpc.RequestApproval(ctx, req)

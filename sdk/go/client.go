@@ -69,8 +69,8 @@ type Options struct {
 
 	// Scales declares, by meter, how many decimal places the program's amounts and results have. With
 	// {"gpu_seconds": 3}, 3600 is 3.6 seconds. Usage and reservations get a *ScaleError unless their meter
-	// has the declared scale, which by default is 0. A caller who may not read meters is checked only
-	// against the standard ones.
+	// has the declared scale, which by default is 0. A caller without a token cannot read meters, and must
+	// declare each one that is not standard.
 	Scales map[string]int
 	// SkipScaleCheck is for programs that convert every amount with its meter's definition themselves.
 	SkipScaleCheck bool

@@ -13,10 +13,26 @@ import (
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
+// declaredByTenant is what a client must know to sign usage.
+type declaredByTenant struct {
+	Dimensions dimension.Declared   `json:"dimensions"`
+	Units      map[string]meterUnit `json:"units"` // of the meters that differ from the standard ones or have a scale
+}
+
+type meterUnit struct {
+	Unit  string `json:"unit"`
+	Scale uint32 `json:"scale"`
+}
+
 // readDeclared asks a node which dimensions the agent's usage may log.
 func (a *Agent) readDeclared(ctx context.Context) (dimension.Declared, error) {
+	declared, err := a.readDeclarations(ctx)
+	return declared.Dimensions, err
+}
+
+func (a *Agent) readDeclarations(ctx context.Context) (declared declaredByTenant, err error) {
 	if a.c.Client == nil {
-		return nil, errors.New("an agent without a client cannot tell which dimensions are declared; set AgentConfig.Client")
+		return declared, errors.New("an agent without a client cannot tell which dimensions are declared; set AgentConfig.Client")
 	}
 	req := &cretov1.GetDimensionsRequest{Tenant: a.c.Tenant[:]}
 	if !a.c.Link.IsZero() {
@@ -24,16 +40,19 @@ func (a *Agent) readDeclared(ctx context.Context) (dimension.Declared, error) {
 	}
 	resp, err := cretov1.NewGatewayServiceClient(a.c.Client).GetDimensions(ctx, req)
 	if status.Code(err) == codes.Unimplemented {
-		return nil, fmt.Errorf("the cluster cannot say which dimensions are declared; upgrade its nodes: %w", err)
+		return declared, fmt.Errorf("the cluster cannot say which dimensions are declared; upgrade its nodes: %w", err)
 	}
 	if err != nil {
-		return nil, err
+		return declared, err
 	}
-	declared := make(dimension.Declared)
+	declared = declaredByTenant{make(dimension.Declared), make(map[string]meterUnit)}
 	for _, d := range resp.GetDeclared() {
-		declared[d.GetMeter()] = d.GetNames()
+		declared.Dimensions[d.GetMeter()] = d.GetNames()
 	}
-	a.declared.Store(declared)
+	for _, u := range resp.GetUnits() {
+		declared.Units[u.GetMeter()] = meterUnit{u.GetUnit(), u.GetScale()}
+	}
+	a.declared.Store(declared.Dimensions)
 	return declared, nil
 }
 

@@ -27,7 +27,10 @@ func (n *declaringNode) GetDimensions(context.Context, *cretov1.GetDimensionsReq
 	if n.away.Load() {
 		return nil, unavailable()
 	}
-	return &cretov1.GetDimensionsResponse{Declared: []*cretov1.DeclaredDimensions{{Meter: "pages", Names: []string{"zone"}}}}, nil
+	return &cretov1.GetDimensionsResponse{
+		Declared: []*cretov1.DeclaredDimensions{{Meter: "pages", Names: []string{"zone"}}},
+		Units:    []*cretov1.MeterUnit{{Meter: "stored", Unit: "GB", Scale: 2}},
+	}, nil
 }
 
 func startDeclaringNode(t *testing.T) (*declaringNode, *Client) {

@@ -45,8 +45,6 @@ var (
 	_ enforce.Authorities = enforced{}
 )
 
-func (f enforced) CheckMeter(meter string) error { return f.a.checkEnforcedScale(meter) }
-
 func (f enforced) Sign(events []enforce.Event) ([]byte, error) {
 	b := f.a.NewBatch()
 	b.splitter = f.declarations.splitter()

@@ -11,6 +11,8 @@ import (
 	"github.com/creto-systems/creto/internal/boundedfile"
 	"github.com/creto-systems/creto/internal/durable"
 	"github.com/creto-systems/creto/meter/dimension"
+	"github.com/creto-systems/creto/meter/limits"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
 const (
@@ -24,7 +26,7 @@ const (
 	maxDeclarations = maxMessage
 )
 
-// declarations gives an enforcer the declared dimensions. It signs reports while the ledger is
+// declarations gives an enforcer the declared dimensions and units. It signs reports while the ledger is
 // away, so it falls back to the last ones that it read, which a file keeps across restarts.
 type declarations struct {
 	agent *Agent
@@ -32,9 +34,9 @@ type declarations struct {
 	log   *slog.Logger
 
 	mu      sync.Mutex
-	last    dimension.Declared // guarded by mu
-	saved   []byte             // guarded by mu
-	retryAt time.Time          // guarded by mu
+	last    declaredByTenant // guarded by mu
+	saved   []byte           // guarded by mu
+	retryAt time.Time        // guarded by mu
 }
 
 func newDeclarations(a *Agent, journal string, log *slog.Logger) *declarations {
@@ -54,10 +56,21 @@ func (d *declarations) splitter() *dimension.Splitter {
 	return &dimension.Splitter{Cache: &d.agent.declared, Read: func() (dimension.Declared, error) { return d.read(context.Background()), nil }}
 }
 
+// meter returns a meter as it was last read. Before the first read, only the standard ones are known.
+func (d *declarations) meter(name string) (m limits.Meter, isKnown bool) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if u, ok := d.last.Units[name]; ok {
+		return limits.Meter{Name: name, Definition: &cretov1.Meter{Unit: u.Unit, Scale: u.Scale}}, true
+	}
+	m, _ = limits.StandardMeters(name)
+	return m, m.Definition != nil || d.last.Units != nil
+}
+
 // keepCurrent reads the declarations if they are old. Call it when a node has answered.
 func (d *declarations) keepCurrent(ctx context.Context) {
 	d.mu.Lock()
-	isKnown := d.last != nil
+	isKnown := d.last.Dimensions != nil
 	d.retryAt = time.Time{}
 	d.mu.Unlock()
 	if !isKnown || d.agent.declared.Recent(declarationsAge) == nil {
@@ -70,19 +83,19 @@ func (d *declarations) read(ctx context.Context) dimension.Declared {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if time.Now().Before(d.retryAt) {
-		return d.last
+		return d.last.Dimensions
 	}
 	wait := declarationsWait
-	if d.last == nil { // there is nothing to fall back to
+	if d.last.Dimensions == nil { // there is nothing to fall back to
 		wait = declarationsPause
 	}
 	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
-	declared, err := d.agent.readDeclared(ctx)
+	declared, err := d.agent.readDeclarations(ctx)
 	if err != nil {
 		d.log.Warn("cannot read the declared dimensions; using the last known ones", "error", err)
 		d.retryAt = time.Now().Add(declarationsPause)
-		return d.last
+		return d.last.Dimensions
 	}
 	d.last = declared
 	if text, _ := json.Marshal(declared); d.file != "" && !bytes.Equal(text, d.saved) { // strings always encode
@@ -92,5 +105,5 @@ func (d *declarations) read(ctx context.Context) dimension.Declared {
 			d.saved = text
 		}
 	}
-	return declared
+	return declared.Dimensions
 }

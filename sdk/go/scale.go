@@ -2,12 +2,12 @@ package creto
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"sync"
 	"time"
 
+	"github.com/creto-systems/creto/meter/enforce"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/limits"
 	"github.com/creto-systems/creto/nhi"
@@ -69,8 +69,15 @@ func (s *scales) store(key meterKey, m limits.Meter) {
 	s.known[key] = definition{m, time.Now().Add(definitionAge)}
 }
 
+func (s *scales) current(key meterKey) (limits.Meter, bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	last := s.known[key]
+	return last.Meter, time.Now().Before(last.until)
+}
+
 // readMeter returns a meter's definition or, in an outage, the last one that it read. A caller who may
-// not read it gets the standard meter of that name, if there is one.
+// not read it gets the standard meter of that name, or else the error.
 func (c *Client) readMeter(ctx context.Context, key meterKey) (limits.Meter, error) {
 	c.scales.mu.Lock()
 	last, isKnown := c.scales.known[key]
@@ -96,6 +103,9 @@ func (c *Client) readMeter(ctx context.Context, key meterKey) (limits.Meter, err
 		return m, err
 	case m.Definition == nil:
 		m, _ = limits.StandardMeters(key.name)
+		if _, isDeclared := c.scales.declared[key.name]; err != nil && m.Definition == nil && !isDeclared {
+			return m, fmt.Errorf("the scale of meter %[1]s is unknown; give the client a token, or declare it in Options.Scales[%[1]q]: %w", key.name, err)
+		}
 	}
 	c.scales.store(key, m)
 	return m, nil
@@ -115,7 +125,11 @@ func (c *Client) checkScale(ctx context.Context, tenant nhi.ID, meter string) er
 	if err != nil {
 		return err
 	}
-	declared, ok := c.scales.declared[meter]
+	return c.scales.check(m)
+}
+
+func (s *scales) check(m limits.Meter) error {
+	declared, ok := s.declared[m.Name]
 	if ok && m.Definition == nil { // there is nothing to compare it with
 		return nil
 	}
@@ -147,19 +161,62 @@ func (r *Request) checkScales(ctx context.Context, c *Client, tenant nhi.ID) err
 	return nil
 }
 
-// checkEnforcedScale is checkScale for an enforcer, which must keep reports during an outage. If no node
-// answers, it checks only the standard meters until the next attempt.
-func (a *Agent) checkEnforcedScale(meter string) error {
-	c := a.c.Client
+// meter is readMeter for an enforcer, which must keep reports during an outage. If no node answers, it
+// uses the units that it read last.
+func (f enforced) meter(name string) (limits.Meter, error) {
+	c, key := f.a.c.Client, meterKey{f.a.c.Tenant, name}
+	if m, isCurrent := c.scales.current(key); isCurrent {
+		return m, nil
+	}
 	ctx, cancel := context.WithTimeout(context.Background(), declarationsPause)
 	defer cancel()
-	err := c.checkScale(ctx, a.c.Tenant, meter)
-	if _, refused := errors.AsType[*ScaleError](err); err == nil || refused {
+	m, err := c.readMeter(ctx, key)
+	if err == nil || limits.Denied(err) {
+		return m, err
+	}
+	m, isKnown := f.declarations.meter(name)
+	if _, isDeclared := c.scales.declared[name]; !isKnown && !isDeclared {
+		return m, fmt.Errorf("%w: the enforcer has never read the scales of the meters: %w", enforce.ErrAway, err)
+	}
+	c.scales.store(key, m)
+	return m, nil
+}
+
+// CheckMeter implements enforce.Meters.
+func (f enforced) CheckMeter(name string) error {
+	if c := f.a.c.Client; c == nil || c.scales.skip || kind.CheckMeter(name) != nil {
+		return c.checkScale(context.Background(), f.a.c.Tenant, name)
+	}
+	m, err := f.meter(name)
+	if err != nil {
 		return err
 	}
-	standard, _ := limits.StandardMeters(meter)
-	c.scales.store(meterKey{a.c.Tenant, meter}, standard)
-	return c.checkScale(ctx, a.c.Tenant, meter)
+	return f.a.c.Client.scales.check(m)
+}
+
+// ParseAmount implements enforce.Meters.
+func (f enforced) ParseAmount(name, text string) (uint64, error) {
+	a, err := limits.ParseAmount("amount", text)
+	if err != nil {
+		return 0, err
+	}
+	m, err := f.meter(name)
+	if err != nil {
+		return 0, err
+	}
+	return a.Stored(m)
+}
+
+// FormatAmount implements enforce.Meters.
+func (f enforced) FormatAmount(name string, n uint64) string {
+	m, _ := f.meter(name) // it was read for the amount that is answered
+	return m.Spell(n)
+}
+
+// spell writes a program's integer for the APIs that take an amount in its meter's unit.
+func (c *Client) spell(ctx context.Context, tenant nhi.ID, meter string, n uint64) (string, error) {
+	m, err := c.readMeter(ctx, meterKey{tenant, meter})
+	return m.Spell(n), err
 }
 
 // FormatAmount returns an integer of a result in its meter's unit, such as "3.6 s" for 3600 of

@@ -3,6 +3,8 @@ package creto
 import (
 	"context"
 	"errors"
+	"path/filepath"
+	"strings"
 	"sync/atomic"
 	"testing"
 
@@ -90,22 +92,33 @@ func TestDeclaredScaleIsSent(t *testing.T) {
 	}
 }
 
-func TestScaleWithoutTheMetersDefinition(t *testing.T) {
-	catalog, _, a := startCatalogNode(t, map[string]int{})
-	isScaleError := func(err error) bool {
-		_, ok := errors.AsType[*ScaleError](err)
-		return ok
-	}
+func TestUnreadableMeterMustBeStandardOrDeclared(t *testing.T) {
+	catalog, _, a := startCatalogNode(t, map[string]int{"rows": 0})
 	catalog.code.Store(uint32(codes.Unavailable))
 	if err := errorOf(a.Usage(t.Context(), Quantity{Meter: "stored", N: 5})); !Unavailable(err) {
 		t.Errorf("usage in an outage: got %v, want unavailable", err)
 	}
-	if plain, scaled := a.checkEnforcedScale("rows"), a.checkEnforcedScale("audio_seconds"); plain != nil || !isScaleError(scaled) {
-		t.Errorf("an enforcer in an outage: got %v and %v, want only the standard meter refused", plain, scaled)
-	}
 	catalog.code.Store(uint32(codes.Unauthenticated))
-	plain, scaled := errorOf(a.Usage(t.Context(), used)), errorOf(a.Usage(t.Context(), Quantity{Meter: "gpu_seconds", N: 5}))
-	if plain != nil || !isScaleError(scaled) {
-		t.Errorf("without a token: got %v and %v, want only the standard meter refused", plain, scaled)
+	for meter, isSent := range map[string]bool{"images": true, "rows": true, "stored": false, "gpu_seconds": false} {
+		if err := errorOf(a.Usage(t.Context(), Quantity{Meter: meter, N: 5})); (err == nil) != isSent {
+			t.Errorf("%s without a token: got %v, want it sent: %v", meter, err, isSent)
+		}
+	}
+}
+
+func TestEnforcerKnowsScalesAfterARestartInAnOutage(t *testing.T) {
+	node, client := startDeclaringNode(t) // it serves no definitions
+	config := enforce.Config{Journal: filepath.Join(t.TempDir(), "journal")}
+	if _, err := newEnforced(newAgent(t, client), config).ParseAmount("stored", "5"); !errors.Is(err, enforce.ErrAway) {
+		t.Errorf("before the first answer: got %v, want ErrAway", err)
+	}
+	newEnforced(newAgent(t, client), config).declarations.keepCurrent(t.Context())
+	node.away.Store(true)
+	restarted := newEnforced(newAgent(t, client), config)
+	for amount, want := range map[string]uint64{"stored=2.5GB": 250, "stored=5": 0, "rows=5": 5, "gpu_seconds=2s": 2000, "gpu_seconds=2": 0} {
+		meter, text, _ := strings.Cut(amount, "=")
+		if got, err := restarted.ParseAmount(meter, text); got != want || (err != nil) != (want == 0) {
+			t.Errorf("%s: got %d, %v, want %d", amount, got, err, want)
+		}
 	}
 }

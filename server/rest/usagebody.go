@@ -35,8 +35,9 @@ type plainUsage struct {
 		Account    *nhi.ID            `json:"account"`
 		Dims       map[string]*string `json:"dims"`
 		Quantities []*struct {
-			Meter string `json:"meter"`
-			N     uint64 `json:"n"`
+			Meter  string `json:"meter"`
+			N      uint64 `json:"n"`
+			Amount string `json:"amount"`
 		} `json:"quantities"`
 	} `json:"usage"`
 }
@@ -66,7 +67,7 @@ func parsePlainUsage(body []byte) *cretov1.RecordRequest {
 			if q == nil {
 				return nil
 			}
-			out.Quantities = append(out.Quantities, &cretov1.Quantity{Meter: q.Meter, N: q.N})
+			out.Quantities = append(out.Quantities, &cretov1.Quantity{Meter: q.Meter, N: q.N, Amount: q.Amount})
 		}
 		req.Usage = append(req.Usage, out)
 	}

@@ -54,6 +54,7 @@ type handler struct {
 // open is a hold that waits to be settled.
 type open struct {
 	hold  *enforce.Hold
+	meter string
 	since time.Time
 }
 
@@ -61,11 +62,11 @@ type open struct {
 func New(c Config) http.Handler {
 	h := &handler{c: c, holds: make(map[string]open)}
 	mux := http.NewServeMux()
-	mux.HandleFunc("POST /v1/allow", serve(h.allow))
-	mux.HandleFunc("POST /v1/spend", serve(h.spend))
-	mux.HandleFunc("POST /v1/hold", serve(h.hold))
-	mux.HandleFunc("POST /v1/settle", serve(h.settle))
-	mux.HandleFunc("POST /v1/report", serve(h.report))
+	mux.HandleFunc("POST /v1/allow", h.serve(h.allow))
+	mux.HandleFunc("POST /v1/spend", h.serve(h.spend))
+	mux.HandleFunc("POST /v1/hold", h.serve(h.hold))
+	mux.HandleFunc("POST /v1/settle", h.serve(h.settle))
+	mux.HandleFunc("POST /v1/report", h.serve(h.report))
 	mux.HandleFunc("GET /v1/status", h.status)
 	mux.Handle("GET /metrics", metrics(c.Enforcer))
 	mux.HandleFunc("GET /v1/healthz", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "ok") })
@@ -140,23 +141,26 @@ type Call struct {
 	Operation string            `json:"operation,omitempty"` // allow
 	Resource  string            `json:"resource,omitempty"`  // allow
 	Context   map[string]any    `json:"context,omitempty"`   // allow: strings, whole numbers, booleans
-	Charges   map[string]uint64 `json:"charges,omitempty"`   // allow: by meter
+	Charges   map[string]Amount `json:"charges,omitempty"`   // allow: by meter
 	Account   string            `json:"account,omitempty"`   // default: the enforcer's
 	Meter     string            `json:"meter,omitempty"`     // spend, hold, report
-	N         uint64            `json:"n,omitempty"`         // spend, hold, report: units
+	N         Amount            `json:"n,omitempty"`         // spend, hold, report: units
 	Dims      map[string]string `json:"dims,omitempty"`      // spend, hold, report: provider, model, …
 	WaitMs    uint32            `json:"wait_ms,omitempty"`   // for a lease; default 5000
 	Hold      string            `json:"hold,omitempty"`      // settle
-	Spent     *uint64           `json:"spent,omitempty"`     // settle: 0 has to be said
+	Spent     Amount            `json:"spent,omitempty"`     // settle: 0 has to be said
 }
 
-var errBadCall = errors.New("bad call")
+var (
+	errBadCall = errors.New("bad call")
+	errNotOpen = bad("hold is not open: it was already settled, or was charged in full when the enforcer restarted")
+)
 
 func bad(format string, args ...any) error {
 	return fmt.Errorf("%w: "+format, append([]any{errBadCall}, args...)...)
 }
 
-func serve(fn func(ctx context.Context, c *Call) (*Answer, error)) http.HandlerFunc {
+func (h *handler) serve(fn func(ctx context.Context, c *Call) (*Answer, error)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		var c Call
 		d := json.NewDecoder(http.MaxBytesReader(w, r.Body, MaxBody))
@@ -174,7 +178,7 @@ func serve(fn func(ctx context.Context, c *Call) (*Answer, error)) http.HandlerF
 		defer cancel()
 		a, err := fn(ctx, &c)
 		if err != nil {
-			a, err = answer(err)
+			a, err = h.answer(err)
 		}
 		switch {
 		case errors.Is(err, errBadCall), errors.Is(err, enforce.ErrTooMany):
@@ -190,9 +194,9 @@ func serve(fn func(ctx context.Context, c *Call) (*Answer, error)) http.HandlerF
 }
 
 // answer turns the refusals of an enforcer into decisions; every other error stays one.
-func answer(err error) (*Answer, error) {
+func (h *handler) answer(err error) (*Answer, error) {
 	if e, ok := errors.AsType[*enforce.DeniedError](err); ok {
-		a := &Answer{Decision: "deny", Reason: e.Error(), Hint: e.Hint()}
+		a := &Answer{Decision: "deny", Reason: h.c.Enforcer.Explain(e), Hint: e.Hint()}
 		if r := &e.Refusal; r.Meter != "" {
 			a.Quota = &Quota{Meter: r.Meter, Period: r.Period.String(), Limit: r.Limit, Remaining: r.Remaining}
 			if !r.Account.IsZero() {
@@ -246,53 +250,55 @@ func (h *handler) account(c *Call) (nhi.ID, error) {
 	return id, nil
 }
 
-func (h *handler) budget(c *Call) (*enforce.Budget, error) {
+// budget returns what a call spends from, and how much.
+func (h *handler) budget(c *Call) (*enforce.Budget, uint64, error) {
 	account, err := h.account(c)
 	if err != nil {
-		return nil, err
-	}
-	if err := kind.CheckMeter(c.Meter); err != nil {
-		return nil, bad("%v", err)
+		return nil, 0, err
 	}
 	if len(c.Dims) > kind.MaxDims {
-		return nil, bad("more than %d dims", kind.MaxDims)
+		return nil, 0, bad("more than %d dims", kind.MaxDims)
 	}
 	var dims []kind.Dim
 	for _, name := range slices.Sorted(maps.Keys(c.Dims)) {
 		if len(name) == 0 || len(name) > kind.MaxDimSize || len(c.Dims[name]) > kind.MaxDimSize {
-			return nil, bad("dims are empty or too long")
+			return nil, 0, bad("dims are empty or too long")
 		}
 		dims = append(dims, kind.Dim{Name: name, Value: c.Dims[name]})
 	}
-	if c.N == 0 || c.N > kind.MaxAmount {
-		return nil, bad("n is zero or out of range")
+	n, err := h.stored("n", c.Meter, c.N)
+	if err != nil {
+		return nil, 0, err
 	}
-	return h.c.Enforcer.Budget(account, c.Meter, dims...), nil
+	if n == 0 {
+		return nil, 0, bad("n is zero")
+	}
+	return h.c.Enforcer.Budget(account, c.Meter, dims...), n, nil
 }
 
 func (h *handler) spend(ctx context.Context, c *Call) (*Answer, error) {
-	b, err := h.budget(c)
+	b, n, err := h.budget(c)
 	if err == nil {
-		err = b.Spend(ctx, c.N)
+		err = b.Spend(ctx, n)
 	}
 	return &Answer{Decision: "allow"}, err
 }
 
 // report keeps what was used without a hold. It answers when that is on disk.
 func (h *handler) report(ctx context.Context, c *Call) (*Answer, error) {
-	b, err := h.budget(c)
+	b, n, err := h.budget(c)
 	if err == nil {
-		err = b.Report(ctx, c.N)
+		err = b.Report(ctx, n)
 	}
 	return &Answer{Decision: "allow"}, err
 }
 
 func (h *handler) hold(ctx context.Context, c *Call) (*Answer, error) {
-	b, err := h.budget(c)
+	b, n, err := h.budget(c)
 	if err != nil {
 		return nil, err
 	}
-	hold, err := b.Hold(ctx, c.N)
+	hold, err := b.Hold(ctx, n)
 	if err != nil {
 		return nil, err
 	}
@@ -306,22 +312,29 @@ func (h *handler) hold(ctx context.Context, c *Call) (*Answer, error) {
 		hold.Release()
 		return nil, enforce.ErrBusy
 	}
-	h.holds[id] = open{hold, time.Now()}
+	h.holds[id] = open{hold, c.Meter, time.Now()}
 	return &Answer{Decision: "allow", Hold: id}, nil
 }
 
 func (h *handler) settle(_ context.Context, c *Call) (*Answer, error) {
-	if c.Spent == nil || *c.Spent > kind.MaxAmount {
-		return nil, bad("spent is missing or out of range")
-	}
 	h.mu.Lock()
 	o, ok := h.holds[c.Hold]
+	h.mu.Unlock()
+	if !ok {
+		return nil, errNotOpen
+	}
+	spent, err := h.stored("spent", o.meter, c.Spent) // an invalid amount leaves the hold open
+	if err != nil {
+		return nil, err
+	}
+	h.mu.Lock()
+	_, ok = h.holds[c.Hold]
 	delete(h.holds, c.Hold)
 	h.mu.Unlock()
 	if !ok {
-		return nil, bad("hold is not open: it was already settled, or was charged in full when the enforcer restarted")
+		return nil, errNotOpen
 	}
-	return &Answer{Decision: "allow"}, o.hold.Settle(*c.Spent)
+	return &Answer{Decision: "allow"}, o.hold.Settle(spent)
 }
 
 func (h *handler) allow(ctx context.Context, c *Call) (*Answer, error) {
@@ -341,10 +354,11 @@ func (h *handler) allow(ctx context.Context, c *Call) (*Answer, error) {
 		a.Context = append(a.Context, enforce.Attribute{Name: name, Value: v})
 	}
 	for _, meter := range slices.Sorted(maps.Keys(c.Charges)) {
-		if err := kind.CheckMeter(meter); err != nil {
-			return nil, bad("%v", err)
+		n, err := h.stored("charges", meter, c.Charges[meter])
+		if err != nil {
+			return nil, err
 		}
-		a.Charges = append(a.Charges, enforce.Charge{Meter: meter, N: c.Charges[meter]})
+		a.Charges = append(a.Charges, enforce.Charge{Meter: meter, N: n})
 	}
 	return &Answer{Decision: "allow"}, h.c.Enforcer.Allow(ctx, a)
 }

@@ -127,7 +127,7 @@ func TestCalls(t *testing.T) {
 			time.Sleep(10 * time.Millisecond)
 		}
 	}
-	if _, err := answer(errors.New("x")); err == nil {
+	if _, err := (&handler{c: Config{Enforcer: new(enforce.Enforcer)}}).answer(errors.New("x")); err == nil {
 		t.Error("an unknown error became a decision")
 	}
 }

@@ -112,7 +112,8 @@ type ApprovalReservation struct {
 	// Either an ISO 4217 code or a meter.
 	Currency string `protobuf:"bytes,1,opt,name=currency,proto3" json:"currency,omitempty"`
 	Meter    string `protobuf:"bytes,2,opt,name=meter,proto3" json:"meter,omitempty"`
-	// Exact decimal for a currency; an integer in the smallest unit for a meter.
+	// Exact decimal for a currency, and a whole number for a meter. A meter with a scale needs its
+	// unit or a decimal point, as in "90s" or "2.5".
 	Amount        string `protobuf:"bytes,3,opt,name=amount,proto3" json:"amount,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

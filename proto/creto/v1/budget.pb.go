@@ -843,8 +843,8 @@ type ReserveRequest struct {
 	// Scoped to the agent across all nodes and tokens. Repeating a request returns its first result,
 	// even a refusal. Reusing the key for another request is a conflict.
 	IdempotencyKey string `protobuf:"bytes,2,opt,name=idempotency_key,json=idempotencyKey,proto3" json:"idempotency_key,omitempty"`
-	// With currency, a decimal amount with at most 9 places. With meter, a whole number at the
-	// meter's scale.
+	// With currency, a decimal amount with at most 9 places. With meter, a whole number or, if
+	// the meter has a scale, an amount in its unit, such as "90s" or "2.5". Responses are in that form too.
 	Amount string `protobuf:"bytes,3,opt,name=amount,proto3" json:"amount,omitempty"`
 	// ISO 4217 code. Set either currency or meter.
 	Currency string `protobuf:"bytes,4,opt,name=currency,proto3" json:"currency,omitempty"`

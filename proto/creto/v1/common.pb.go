@@ -156,11 +156,15 @@ func (x *ReadInfo) GetNodeId() string {
 	return ""
 }
 
-// Quantity is an amount of one meter, at the scale in the meter's definition.
+// Quantity is an amount of one meter.
 type Quantity struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Meter         string                 `protobuf:"bytes,1,opt,name=meter,proto3" json:"meter,omitempty"`
-	N             uint64                 `protobuf:"varint,2,opt,name=n,proto3" json:"n,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Meter string                 `protobuf:"bytes,1,opt,name=meter,proto3" json:"meter,omitempty"`
+	// The stored integer, which counts 10^-scale of the meter's unit. Record takes it only for a meter
+	// without a scale.
+	N uint64 `protobuf:"varint,2,opt,name=n,proto3" json:"n,omitempty"`
+	// Only in Record, instead of n: the amount in the meter's unit, such as "90s", "2.5" or "0.14USD".
+	Amount        string `protobuf:"bytes,3,opt,name=amount,proto3" json:"amount,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -207,6 +211,13 @@ func (x *Quantity) GetN() uint64 {
 		return x.N
 	}
 	return 0
+}
+
+func (x *Quantity) GetAmount() string {
+	if x != nil {
+		return x.Amount
+	}
+	return ""
 }
 
 // Progress reports on a long query. A response with progress has no other fields set.
@@ -338,10 +349,11 @@ const file_creto_v1_common_proto_rawDesc = "" +
 	"\ttree_size\x18\x02 \x01(\x04R\btreeSize\x12\x17\n" +
 	"\atime_ns\x18\x03 \x01(\x03R\x06timeNs\x12!\n" +
 	"\ftime_quality\x18\x04 \x01(\tR\vtimeQuality\x12\x17\n" +
-	"\anode_id\x18\x05 \x01(\tR\x06nodeId\"9\n" +
+	"\anode_id\x18\x05 \x01(\tR\x06nodeId\"Z\n" +
 	"\bQuantity\x12\x1f\n" +
 	"\x05meter\x18\x01 \x01(\tB\t\xbaH\x06r\x04\x10\x01\x18@R\x05meter\x12\f\n" +
-	"\x01n\x18\x02 \x01(\x04R\x01n\"4\n" +
+	"\x01n\x18\x02 \x01(\x04R\x01n\x12\x1f\n" +
+	"\x06amount\x18\x03 \x01(\tB\a\xbaH\x04r\x02\x18@R\x06amount\"4\n" +
 	"\bProgress\x12\x12\n" +
 	"\x04done\x18\x01 \x01(\x04R\x04done\x12\x14\n" +
 	"\x05total\x18\x02 \x01(\x04R\x05total\"c\n" +

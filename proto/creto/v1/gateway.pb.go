@@ -306,7 +306,9 @@ type GetDimensionsResponse struct {
 	// The request's names that are not declared for its meters.
 	Undeclared []string `protobuf:"bytes,2,rep,name=undeclared,proto3" json:"undeclared,omitempty"`
 	// If any name is undeclared: the value of the dimension creto.omitted, which replaces them.
-	Omitted       string `protobuf:"bytes,3,opt,name=omitted,proto3" json:"omitted,omitempty"`
+	Omitted string `protobuf:"bytes,3,opt,name=omitted,proto3" json:"omitted,omitempty"`
+	// The tenant's meters that have a scale or replace a standard one. Empty if the request has names.
+	Units         []*MeterUnit `protobuf:"bytes,4,rep,name=units,proto3" json:"units,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -362,6 +364,74 @@ func (x *GetDimensionsResponse) GetOmitted() string {
 	return ""
 }
 
+func (x *GetDimensionsResponse) GetUnits() []*MeterUnit {
+	if x != nil {
+		return x.Units
+	}
+	return nil
+}
+
+// MeterUnit is what it takes to write an amount of a meter.
+type MeterUnit struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Meter         string                 `protobuf:"bytes,1,opt,name=meter,proto3" json:"meter,omitempty"`
+	Unit          string                 `protobuf:"bytes,2,opt,name=unit,proto3" json:"unit,omitempty"`
+	Scale         uint32                 `protobuf:"varint,3,opt,name=scale,proto3" json:"scale,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MeterUnit) Reset() {
+	*x = MeterUnit{}
+	mi := &file_creto_v1_gateway_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MeterUnit) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MeterUnit) ProtoMessage() {}
+
+func (x *MeterUnit) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_gateway_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MeterUnit.ProtoReflect.Descriptor instead.
+func (*MeterUnit) Descriptor() ([]byte, []int) {
+	return file_creto_v1_gateway_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *MeterUnit) GetMeter() string {
+	if x != nil {
+		return x.Meter
+	}
+	return ""
+}
+
+func (x *MeterUnit) GetUnit() string {
+	if x != nil {
+		return x.Unit
+	}
+	return ""
+}
+
+func (x *MeterUnit) GetScale() uint32 {
+	if x != nil {
+		return x.Scale
+	}
+	return 0
+}
+
 // DeclaredDimensions lists the dimensions that are logged with a quantity.
 type DeclaredDimensions struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -374,7 +444,7 @@ type DeclaredDimensions struct {
 
 func (x *DeclaredDimensions) Reset() {
 	*x = DeclaredDimensions{}
-	mi := &file_creto_v1_gateway_proto_msgTypes[4]
+	mi := &file_creto_v1_gateway_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -386,7 +456,7 @@ func (x *DeclaredDimensions) String() string {
 func (*DeclaredDimensions) ProtoMessage() {}
 
 func (x *DeclaredDimensions) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_gateway_proto_msgTypes[4]
+	mi := &file_creto_v1_gateway_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -399,7 +469,7 @@ func (x *DeclaredDimensions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeclaredDimensions.ProtoReflect.Descriptor instead.
 func (*DeclaredDimensions) Descriptor() ([]byte, []int) {
-	return file_creto_v1_gateway_proto_rawDescGZIP(), []int{4}
+	return file_creto_v1_gateway_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *DeclaredDimensions) GetMeter() string {
@@ -427,7 +497,7 @@ type ListTokensRequest struct {
 
 func (x *ListTokensRequest) Reset() {
 	*x = ListTokensRequest{}
-	mi := &file_creto_v1_gateway_proto_msgTypes[5]
+	mi := &file_creto_v1_gateway_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -439,7 +509,7 @@ func (x *ListTokensRequest) String() string {
 func (*ListTokensRequest) ProtoMessage() {}
 
 func (x *ListTokensRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_gateway_proto_msgTypes[5]
+	mi := &file_creto_v1_gateway_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -452,7 +522,7 @@ func (x *ListTokensRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTokensRequest.ProtoReflect.Descriptor instead.
 func (*ListTokensRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_gateway_proto_rawDescGZIP(), []int{5}
+	return file_creto_v1_gateway_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *ListTokensRequest) GetTenant() []byte {
@@ -490,7 +560,7 @@ type ListTokensResponse struct {
 
 func (x *ListTokensResponse) Reset() {
 	*x = ListTokensResponse{}
-	mi := &file_creto_v1_gateway_proto_msgTypes[6]
+	mi := &file_creto_v1_gateway_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -502,7 +572,7 @@ func (x *ListTokensResponse) String() string {
 func (*ListTokensResponse) ProtoMessage() {}
 
 func (x *ListTokensResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_gateway_proto_msgTypes[6]
+	mi := &file_creto_v1_gateway_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -515,7 +585,7 @@ func (x *ListTokensResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTokensResponse.ProtoReflect.Descriptor instead.
 func (*ListTokensResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_gateway_proto_rawDescGZIP(), []int{6}
+	return file_creto_v1_gateway_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *ListTokensResponse) GetTokens() []*Token {
@@ -563,7 +633,7 @@ type ReadToken struct {
 
 func (x *ReadToken) Reset() {
 	*x = ReadToken{}
-	mi := &file_creto_v1_gateway_proto_msgTypes[7]
+	mi := &file_creto_v1_gateway_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -575,7 +645,7 @@ func (x *ReadToken) String() string {
 func (*ReadToken) ProtoMessage() {}
 
 func (x *ReadToken) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_gateway_proto_msgTypes[7]
+	mi := &file_creto_v1_gateway_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -588,7 +658,7 @@ func (x *ReadToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadToken.ProtoReflect.Descriptor instead.
 func (*ReadToken) Descriptor() ([]byte, []int) {
-	return file_creto_v1_gateway_proto_rawDescGZIP(), []int{7}
+	return file_creto_v1_gateway_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *ReadToken) GetId() []byte {
@@ -657,7 +727,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_creto_v1_gateway_proto_msgTypes[8]
+	mi := &file_creto_v1_gateway_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -669,7 +739,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_gateway_proto_msgTypes[8]
+	mi := &file_creto_v1_gateway_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -682,7 +752,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_creto_v1_gateway_proto_rawDescGZIP(), []int{8}
+	return file_creto_v1_gateway_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Token) GetId() []byte {
@@ -802,13 +872,18 @@ const file_creto_v1_gateway_proto_rawDesc = "" +
 	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12 \n" +
 	"\alink_id\x18\x02 \x01(\fB\a\xbaH\x04z\x02\x18 R\x06linkId\x12&\n" +
 	"\x06meters\x18\x03 \x03(\tB\x0e\xbaH\v\x92\x01\b\x10 \"\x04r\x02(@R\x06meters\x12%\n" +
-	"\x05names\x18\x04 \x03(\tB\x0f\xbaH\f\x92\x01\t\x10\x10\"\x05r\x03(\x80\x01R\x05names\"\x8b\x01\n" +
+	"\x05names\x18\x04 \x03(\tB\x0f\xbaH\f\x92\x01\t\x10\x10\"\x05r\x03(\x80\x01R\x05names\"\xb6\x01\n" +
 	"\x15GetDimensionsResponse\x128\n" +
 	"\bdeclared\x18\x01 \x03(\v2\x1c.creto.v1.DeclaredDimensionsR\bdeclared\x12\x1e\n" +
 	"\n" +
 	"undeclared\x18\x02 \x03(\tR\n" +
 	"undeclared\x12\x18\n" +
-	"\aomitted\x18\x03 \x01(\tR\aomitted\"@\n" +
+	"\aomitted\x18\x03 \x01(\tR\aomitted\x12)\n" +
+	"\x05units\x18\x04 \x03(\v2\x13.creto.v1.MeterUnitR\x05units\"K\n" +
+	"\tMeterUnit\x12\x14\n" +
+	"\x05meter\x18\x01 \x01(\tR\x05meter\x12\x12\n" +
+	"\x04unit\x18\x02 \x01(\tR\x04unit\x12\x14\n" +
+	"\x05scale\x18\x03 \x01(\rR\x05scale\"@\n" +
 	"\x12DeclaredDimensions\x12\x14\n" +
 	"\x05meter\x18\x01 \x01(\tR\x05meter\x12\x14\n" +
 	"\x05names\x18\x02 \x03(\tR\x05names\"}\n" +
@@ -863,41 +938,43 @@ func file_creto_v1_gateway_proto_rawDescGZIP() []byte {
 	return file_creto_v1_gateway_proto_rawDescData
 }
 
-var file_creto_v1_gateway_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
+var file_creto_v1_gateway_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
 var file_creto_v1_gateway_proto_goTypes = []any{
 	(*Usage)(nil),                 // 0: creto.v1.Usage
 	(*RecordRequest)(nil),         // 1: creto.v1.RecordRequest
 	(*GetDimensionsRequest)(nil),  // 2: creto.v1.GetDimensionsRequest
 	(*GetDimensionsResponse)(nil), // 3: creto.v1.GetDimensionsResponse
-	(*DeclaredDimensions)(nil),    // 4: creto.v1.DeclaredDimensions
-	(*ListTokensRequest)(nil),     // 5: creto.v1.ListTokensRequest
-	(*ListTokensResponse)(nil),    // 6: creto.v1.ListTokensResponse
-	(*ReadToken)(nil),             // 7: creto.v1.ReadToken
-	(*Token)(nil),                 // 8: creto.v1.Token
-	nil,                           // 9: creto.v1.Usage.DimsEntry
-	(*Quantity)(nil),              // 10: creto.v1.Quantity
-	(*ReadInfo)(nil),              // 11: creto.v1.ReadInfo
-	(*SubmitResponse)(nil),        // 12: creto.v1.SubmitResponse
+	(*MeterUnit)(nil),             // 4: creto.v1.MeterUnit
+	(*DeclaredDimensions)(nil),    // 5: creto.v1.DeclaredDimensions
+	(*ListTokensRequest)(nil),     // 6: creto.v1.ListTokensRequest
+	(*ListTokensResponse)(nil),    // 7: creto.v1.ListTokensResponse
+	(*ReadToken)(nil),             // 8: creto.v1.ReadToken
+	(*Token)(nil),                 // 9: creto.v1.Token
+	nil,                           // 10: creto.v1.Usage.DimsEntry
+	(*Quantity)(nil),              // 11: creto.v1.Quantity
+	(*ReadInfo)(nil),              // 12: creto.v1.ReadInfo
+	(*SubmitResponse)(nil),        // 13: creto.v1.SubmitResponse
 }
 var file_creto_v1_gateway_proto_depIdxs = []int32{
-	10, // 0: creto.v1.Usage.quantities:type_name -> creto.v1.Quantity
-	9,  // 1: creto.v1.Usage.dims:type_name -> creto.v1.Usage.DimsEntry
+	11, // 0: creto.v1.Usage.quantities:type_name -> creto.v1.Quantity
+	10, // 1: creto.v1.Usage.dims:type_name -> creto.v1.Usage.DimsEntry
 	0,  // 2: creto.v1.RecordRequest.usage:type_name -> creto.v1.Usage
-	4,  // 3: creto.v1.GetDimensionsResponse.declared:type_name -> creto.v1.DeclaredDimensions
-	8,  // 4: creto.v1.ListTokensResponse.tokens:type_name -> creto.v1.Token
-	11, // 5: creto.v1.ListTokensResponse.read:type_name -> creto.v1.ReadInfo
-	7,  // 6: creto.v1.ListTokensResponse.read_tokens:type_name -> creto.v1.ReadToken
-	1,  // 7: creto.v1.GatewayService.Record:input_type -> creto.v1.RecordRequest
-	5,  // 8: creto.v1.GatewayService.ListTokens:input_type -> creto.v1.ListTokensRequest
-	2,  // 9: creto.v1.GatewayService.GetDimensions:input_type -> creto.v1.GetDimensionsRequest
-	12, // 10: creto.v1.GatewayService.Record:output_type -> creto.v1.SubmitResponse
-	6,  // 11: creto.v1.GatewayService.ListTokens:output_type -> creto.v1.ListTokensResponse
-	3,  // 12: creto.v1.GatewayService.GetDimensions:output_type -> creto.v1.GetDimensionsResponse
-	10, // [10:13] is the sub-list for method output_type
-	7,  // [7:10] is the sub-list for method input_type
-	7,  // [7:7] is the sub-list for extension type_name
-	7,  // [7:7] is the sub-list for extension extendee
-	0,  // [0:7] is the sub-list for field type_name
+	5,  // 3: creto.v1.GetDimensionsResponse.declared:type_name -> creto.v1.DeclaredDimensions
+	4,  // 4: creto.v1.GetDimensionsResponse.units:type_name -> creto.v1.MeterUnit
+	9,  // 5: creto.v1.ListTokensResponse.tokens:type_name -> creto.v1.Token
+	12, // 6: creto.v1.ListTokensResponse.read:type_name -> creto.v1.ReadInfo
+	8,  // 7: creto.v1.ListTokensResponse.read_tokens:type_name -> creto.v1.ReadToken
+	1,  // 8: creto.v1.GatewayService.Record:input_type -> creto.v1.RecordRequest
+	6,  // 9: creto.v1.GatewayService.ListTokens:input_type -> creto.v1.ListTokensRequest
+	2,  // 10: creto.v1.GatewayService.GetDimensions:input_type -> creto.v1.GetDimensionsRequest
+	13, // 11: creto.v1.GatewayService.Record:output_type -> creto.v1.SubmitResponse
+	7,  // 12: creto.v1.GatewayService.ListTokens:output_type -> creto.v1.ListTokensResponse
+	3,  // 13: creto.v1.GatewayService.GetDimensions:output_type -> creto.v1.GetDimensionsResponse
+	11, // [11:14] is the sub-list for method output_type
+	8,  // [8:11] is the sub-list for method input_type
+	8,  // [8:8] is the sub-list for extension type_name
+	8,  // [8:8] is the sub-list for extension extendee
+	0,  // [0:8] is the sub-list for field type_name
 }
 
 func init() { file_creto_v1_gateway_proto_init() }
@@ -917,7 +994,7 @@ func file_creto_v1_gateway_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_creto_v1_gateway_proto_rawDesc), len(file_creto_v1_gateway_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   10,
+			NumMessages:   11,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -20,7 +20,7 @@ from ._operations import Operations, _idempotent
 from ._responses import JSON
 from ._steps import resolve
 from ._transport import Steps
-from ._unit import Unit
+from ._unit import Unit, parse_money
 from ._values import Money, Quantity
 from ._writer import Grant
 from .approval import Approval, Comment
@@ -123,9 +123,9 @@ class Approvals(Operations):
         arguments = _arguments(parameters)
         text = _parameters.dumps(arguments)
         stored = _checkpoint.encrypt(checkpoint, checkpoint_key, operation)
-        amounts = list((yield from self._amounts(values.mapping("reserve", reserve))).items())
+        amounts = yield from self._amounts(values.mapping("reserve", reserve))
         if reserve_budget is not None:
-            amounts.append((values.money_meter(currency), values.to_units(reserve_budget)))
+            amounts.append(parse_money(reserve_budget, currency))
         if isinstance(memory, str):
             raise errors.InvalidRequestError("memory must be a list of strings")
         if ttl is not None and not 1 <= values.quantity("ttl", ttl) < 2**32:
@@ -134,7 +134,7 @@ class Approvals(Operations):
             "reason": values.text("reason", reason, 0, _MAX_TEXT),
             "memory": [values.text("a reference in memory", item, 1, 512) for item in memory],
             "checkpoint": base64.b64encode(stored).decode(),
-            "reserve": [{"meter": meter, "amount": str(n)} for meter, n in amounts],
+            "reserve": [{"meter": a.unit.meter, "amount": a.spell()} for a in amounts],
             "ttl_seconds": ttl or 0,
             "supersedes": "0" if supersedes is None else str(_id(supersedes)),
         }
@@ -150,7 +150,7 @@ class Approvals(Operations):
             parameters=_parameters.to_parameters(arguments),
             arguments=arguments,
             _checkpoint=stored,
-            _reserve=tuple(amounts),
+            _reserve=tuple((a.unit.meter, a.units) for a in amounts),
         )
         if supersedes is not None:
             if not isinstance(supersedes, Approval) or supersedes.outcome != "edited":

@@ -15,7 +15,7 @@ from ._config import READ_TOKEN_PREFIX, Config
 from ._hold import Hold
 from ._responses import JSON, state
 from ._transport import Nodes, Steps
-from ._unit import Unit
+from ._unit import Amount, Unit, parse_money
 from ._values import Money, Quantity
 from ._writer import Grant, KeyWriter, TokenWriter
 from .errors import ConflictError, CretoError, DeniedError, InvalidRequestError
@@ -107,8 +107,8 @@ class Operations:
         customer whose account is charged.
         """
         given = values.mapping("quantities", quantities)
-        money = {} if cost is None else {values.money_meter(currency): values.to_units(cost)}
-        if both := money.keys() & given.keys():
+        money = [] if cost is None else [parse_money(cost, currency)]
+        if both := {m.unit.meter for m in money} & given.keys():
             raise InvalidRequestError(f"pass either cost or the meter {min(both)}, not both")
         labels = {
             values.text("a dimension name", name, 1, 128): values.text(
@@ -121,17 +121,16 @@ class Operations:
         payer = _customer_id(customer)
         self._check_can_write()
         with _idempotent(idempotency_key) as key:
-            amounts = (yield from self._amounts(given)) | money
+            amounts = (yield from self._amounts(given)) + money
             return _recorded((yield from self._writer.record(amounts, labels, key, payer)), key)
 
-    def _amounts(self, given: Mapping[str, Quantity]) -> Steps[dict[str, int]]:
-        """Return the integers that the ledger stores."""
-        amounts = {}
+    def _amounts(self, given: Mapping[str, Quantity]) -> Steps[list[Amount]]:
+        amounts = []
         for meter, n in given.items():
             unit = Unit(values.meter_name(meter))
             if n != 0 or not isinstance(n, int):  # 0 is the same at every scale
                 unit = yield from self._nodes.unit(meter)
-            amounts[meter] = unit.parse(n)
+            amounts.append(Amount(unit, unit.parse(n)))
         return amounts
 
     def record_response(

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from decimal import Decimal
 
-from ._values import from_units, quantity, to_units
+from ._values import from_units, money_meter, quantity, to_units
 from .errors import InvalidRequestError
 
 
@@ -34,7 +34,13 @@ class Unit:
         return to_units(number, self.scale, name)
 
     def format(self, units: int) -> str:
-        return f"{from_units(units):f}" if self.currency else str(units)
+        """Return a stored integer as a request that names the currency or the meter has it."""
+        if self.currency:
+            return f"{from_units(units):f}"
+        if not self.scale:
+            return str(units)
+        whole, fraction = divmod(units, 10**self.scale)
+        return f"{whole}." + f"{fraction:0{self.scale}}".ljust(4, "0")  # 1.500 has two readings
 
     def amount(self, units: int) -> int | Decimal:
         """Return a stored integer as results have it."""
@@ -52,3 +58,21 @@ class Unit:
     def _is_nanoseconds(self) -> bool:
         # Seconds under such a name would be read as nanoseconds.
         return self.meter.endswith("_ns") and (self.scale, self.symbol) == (9, "s")
+
+
+@dataclass(frozen=True)
+class Amount:
+    """A stored integer and what it counts."""
+
+    unit: Unit
+    units: int
+
+    def spell(self) -> str:
+        """Return the amount as a request that names its meter has it."""
+        if self.unit.currency:
+            return Unit(self.unit.meter, scale=9).format(self.units) + self.unit.currency
+        return self.unit.format(self.units)
+
+
+def parse_money(amount: object, currency: str) -> Amount:
+    return Amount(Unit(money_meter(currency), currency), to_units(amount))

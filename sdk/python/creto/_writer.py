@@ -15,7 +15,7 @@ from . import _signing as signing
 from ._config import Config
 from ._responses import JSON, detail, result_error, state
 from ._transport import Nodes, Steps
-from ._unit import Unit
+from ._unit import Amount, Unit
 from ._values import from_ns, id_bytes
 from .errors import (
     AuthenticationError,
@@ -46,11 +46,14 @@ class TokenWriter:
         self._account = {"account": config.account} if config.account else {}
 
     def record(
-        self, quantities: dict[str, int], dims: dict[str, str], key: str, customer: str
+        self, amounts: list[Amount], dims: dict[str, str], key: str, customer: str
     ) -> Steps[JSON]:
-        amounts = [{"meter": meter, "n": str(n)} for meter, n in quantities.items()]
+        quantities = [
+            {"meter": a.unit.meter, "n" if a.spell().isdigit() else "amount": a.spell()}
+            for a in amounts
+        ]
         payer = {"external_customer": customer} if customer else self._account
-        body = {"usage": [{"id": key, "quantities": amounts, "dims": dims, **payer}]}
+        body = {"usage": [{"id": key, "quantities": quantities, "dims": dims, **payer}]}
         answer = yield from self._nodes.call(
             "POST", f"{self._tenant}/usage", params={"receipts": "false"}, body=body
         )
@@ -100,8 +103,9 @@ class KeyWriter:
         self._declared: tuple[float, set[tuple[frozenset[str], ...]]] = (0, set())
 
     def record(
-        self, quantities: dict[str, int], dims: dict[str, str], key: str, customer: str
+        self, amounts: list[Amount], dims: dict[str, str], key: str, customer: str
     ) -> Steps[JSON]:
+        quantities = {a.unit.meter: a.units for a in amounts}
         _refuse_customer(customer)
         return self._record(quantities, dims, key)
 

@@ -108,8 +108,13 @@ export class Client {
       dims.set(name, toText(value, `dimension ${name}`, 0, MAX_DIM_BYTES));
     }
     return this.#write(options, async (call, key) => {
-      for (const [meter, n] of given) quantities.set(meter, parseAmount(n, meter, await this.#scale(call, meter)));
-      return toRecorded(await this.#writer.record(call, { key, quantities, dims, customer: this.#customer(options) }), key);
+      const scales = new Map<string, number>();
+      for (const [meter, n] of given) {
+        const scale = await this.#scale(call, meter);
+        quantities.set(meter, parseAmount(n, meter, scale));
+        scales.set(meter, scale.scale);
+      }
+      return toRecorded(await this.#writer.record(call, { key, quantities, scales, dims, customer: this.#customer(options) }), key);
     });
   }
 
@@ -144,7 +149,7 @@ export class Client {
     const unit = { meter: toQuantityMeter(meter, "call reserveBudget instead"), currency: undefined };
     const scale = await this.#write(options, (call) => this.#scale(call, meter));
     const parse = (value: unknown): bigint => parseAmount(value, meter, scale);
-    return this.#reserve(unit, parse(amount), toAmount(parse(amount), meter, scale), parse, options);
+    return this.#reserve({ ...unit, scale: scale.scale }, parse(amount), toAmount(parse(amount), meter, scale), parse, options);
   }
 
   /** Reserves the whole amount of money, or throws a BudgetExceededError. */

@@ -2,18 +2,18 @@ import { randomUUID } from "node:crypto";
 
 import { accepted, type EventResult, readResult } from "./results.js";
 import type { Call, Transport } from "./transport.js";
-import { formatMoney, toDate } from "./values.js";
+import { currencyOf, formatMoney, MONEY_SCALE, spellAmount, toDate } from "./values.js";
 import type { Lease, ReserveRequest, Unit, Usage, Writer } from "./writer.js";
 
 /** Writes with a token. The node signs the events. */
 export class TokenWriter implements Writer {
   constructor(private readonly api: Transport, private readonly account: string | undefined) {}
 
-  async record(call: Call, { key, quantities, dims, customer }: Usage): Promise<EventResult> {
+  async record(call: Call, { key, quantities, scales, dims, customer }: Usage): Promise<EventResult> {
     const usage = {
       id: key,
       ...(customer === undefined ? { account: this.account } : { external_customer: customer }),
-      quantities: [...quantities].map(([meter, n]) => ({ meter, n: String(n) })),
+      quantities: [...quantities].map(([meter, n]) => toQuantity(meter, n, scales.get(meter))),
       dims: Object.fromEntries(dims),
     };
     const response = await this.api.request(call, this.api.path("/usage?receipts=false"), { usage: [usage] });
@@ -47,6 +47,11 @@ export class TokenWriter implements Writer {
   }
 }
 
-function formatAmount(amount: bigint, { currency }: Unit): string {
-  return currency === undefined ? String(amount) : formatMoney(amount, currency);
+function toQuantity(meter: string, n: bigint, scale: number | undefined): Record<string, string> {
+  if (scale === undefined) return { meter, amount: `${spellAmount(n, MONEY_SCALE)}${currencyOf(meter) ?? ""}` };
+  return scale === 0 ? { meter, n: String(n) } : { meter, amount: spellAmount(n, scale) };
+}
+
+function formatAmount(amount: bigint, { currency, scale = 0 }: Unit): string {
+  return currency === undefined ? spellAmount(amount, scale) : formatMoney(amount, currency);
 }

@@ -4,7 +4,7 @@ import { InvalidRequestError } from "./errors.js";
 import type { Amount, Money } from "./types.js";
 
 const MAX_QUANTITY = 2n ** 63n - 1n;
-const MONEY_SCALE = 9;
+export const MONEY_SCALE = 9;
 export const NS_PER_MS = 1_000_000n;
 const ROUNDED_UP = new Intl.NumberFormat("en-US", { maximumFractionDigits: MONEY_SCALE, roundingMode: "ceil", useGrouping: false });
 
@@ -86,6 +86,11 @@ function formatDecimal(units: bigint, scale: number, places: number): string {
   const digits = units.toString().padStart(scale + 1, "0");
   const fraction = digits.slice(-scale).replace(/0+$/, "").padEnd(places, "0");
   return digits.slice(0, -scale) + (fraction && `.${fraction}`);
+}
+
+/** Writes a stored integer for a request. It has four places or more, because 1.500 has two readings. */
+export function spellAmount(units: bigint, scale: number): string {
+  return scale === 0 ? String(units) : formatDecimal(units, scale, 4);
 }
 
 /** Formats billionths with at least the currency's usual decimal places, as nodes do. */

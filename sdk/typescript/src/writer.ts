@@ -4,6 +4,8 @@ import type { Call } from "./transport.js";
 export interface Usage {
   key: string;
   quantities: Map<string, bigint>;
+  /** The scales of the meters that are not money. */
+  scales: Map<string, number>;
   dims: Map<string, string>;
   customer: string | undefined;
 }
@@ -12,6 +14,8 @@ export interface Usage {
 export interface Unit {
   meter: string;
   currency: string | undefined;
+  /** Of a meter that is not money. */
+  scale?: number;
 }
 
 export interface ReserveRequest extends Unit {
