@@ -191,7 +191,7 @@ func (c *Console) addAgentScopes(r *request, v *agentView) error {
 			scope.Resource = "the account " + d.Label(id)
 		}
 		for _, meter := range slices.Sorted(maps.Keys(s.Caps)) {
-			scope.Caps = append(scope.Caps, "at most "+report.Quantity(meter, s.Caps[meter]))
+			scope.Caps = append(scope.Caps, "at most "+report.Quantity(c.meters(r), meter, s.Caps[meter]))
 		}
 		if last := len(v.Scopes) - 1; last >= 0 && link.Scopes[i-1].Resource == s.Resource && len(link.Scopes[i-1].Caps)+len(s.Caps) == 0 {
 			v.Scopes[last].Actions = slices.Concat(v.Scopes[last].Actions, s.Actions)

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"slices"
 
+	"github.com/creto-systems/creto/meter/budgets"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/oversight"
 	"github.com/creto-systems/creto/oversight/approvalapi"
@@ -96,7 +97,7 @@ func (c *Console) reviewMany(r *request, selected *kind.DecideBody) error {
 			}
 			one := reviewedRequest{
 				Approval: a, Summary: display.Summarize(shown), Arguments: display.ArgumentsOf(a.Action.Operation, shown.Parameters),
-				Ballot: formatBallot(a.Ballot()), Reason: state.Reason(a), Cost: reservedBy(a), Memory: references,
+				Ballot: formatBallot(a.Ballot()), Reason: state.Reason(a), Cost: reservedBy(budgets.Meters(state.View), a), Memory: references,
 			}
 			for i := range one.Arguments.All {
 				one.Arguments.All[i].Long = false // no scrolling boxes inside a long page

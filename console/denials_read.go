@@ -10,6 +10,7 @@ import (
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/refusal"
 	"github.com/creto-systems/creto/ledger/verify"
+	"github.com/creto-systems/creto/meter/budgets"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"
 	"github.com/creto-systems/creto/nhi/registry"
@@ -137,6 +138,8 @@ func (d *denial) describeCause(state *approvalapi.State) {
 	case why == nil:
 	case why.Cause == refusal.Policy && why.Policy != nil && len(why.Policy.Policies) > 0:
 		d.Cause = "Rule " + strings.Join(why.Policy.Policies, ", ")
+	case why.Cause == refusal.Quota:
+		d.Cause = strings.TrimSuffix(sentence(why.InUnit(budgets.APIMeterOf(state.View, why.Meter.Meter).Meter)), ".")
 	default:
 		d.Cause = strings.TrimSuffix(sentence(why.Message), ".")
 	}

@@ -4,12 +4,14 @@ import (
 	"cmp"
 	"slices"
 	"strconv"
+	"strings"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	"github.com/creto-systems/creto/access/names"
 	"github.com/creto-systems/creto/console/report"
+	"github.com/creto-systems/creto/meter/limits"
 	"github.com/creto-systems/creto/meter/money"
 	"github.com/creto-systems/creto/meter/price"
 	"github.com/creto-systems/creto/meter/subaccount"
@@ -37,7 +39,7 @@ type remainingLimit struct {
 
 // spendingOf never fails, because a request can be decided without its budget.
 func (c *Console) spendingOf(r *request, a *oversight.Approval) *spending {
-	s := &spending{Cost: reservedBy(a)}
+	s := &spending{Cost: reservedBy(c.meters(r), a)}
 	accounts := []nhi.ID{a.Account}
 	for _, reservation := range a.Reserve {
 		if account := cmp.Or(reservation.Account, a.Account); !slices.Contains(accounts, account) {
@@ -62,9 +64,9 @@ func (c *Console) spendingOf(r *request, a *oversight.Approval) *spending {
 }
 
 // reservedBy returns the amounts that a request reserves when it runs.
-func reservedBy(a *oversight.Approval) (amounts []string) {
+func reservedBy(meters limits.Catalog, a *oversight.Approval) (amounts []string) {
 	for _, reservation := range a.Reserve {
-		amounts = append(amounts, formatQuantity(reservation.Amount, reservation.Meter))
+		amounts = append(amounts, formatQuantity(meters, reservation.Amount, reservation.Meter))
 	}
 	return amounts
 }
@@ -99,6 +101,7 @@ func (c *Console) addLimits(r *request, s *spending, a *oversight.Approval, acco
 		}
 		return sum
 	}
+	meters := c.meters(r)
 	add := func(owner nhi.ID, meter, period string, remaining, limit uint64) {
 		label := "Delegation"
 		if !owner.IsZero() {
@@ -108,9 +111,12 @@ func (c *Console) addLimits(r *request, s *spending, a *oversight.Approval, acco
 		left, unit := report.Amount{Exact: count, Text: count}, meter
 		if currency, ok := money.Currency(meter); ok {
 			left, unit = report.NewAmount(price.MustParse(money.Number(remaining, currency)), currency), currency
+		} else if scaled, ok := meters.Scaled(meter, remaining); ok {
+			count, unit, _ = strings.Cut(scaled, " ")
+			left = report.Amount{Exact: count, Text: count}
 		}
 		s.Limits = append(s.Limits, remainingLimit{
-			Owner: label, Period: period, Remaining: left, Unit: unit, Limit: formatQuantity(limit, meter),
+			Owner: label, Period: period, Remaining: left, Unit: unit, Limit: formatQuantity(meters, limit, meter),
 			Used: limit - min(remaining, limit), Total: max(limit, 1), Exceeded: a.State == kind.StatePending && reserved(meter) > remaining,
 		})
 	}
@@ -126,7 +132,15 @@ func (c *Console) addLimits(r *request, s *spending, a *oversight.Approval, acco
 	return nil
 }
 
-func formatQuantity(n uint64, meter string) string {
+// meters returns the definitions that the viewer can read.
+func (c *Console) meters(r *request) limits.Catalog {
+	return limits.TenantMeters(r.Context(), c.cfg.Conn, r.Tenant).Cached()
+}
+
+func formatQuantity(meters limits.Catalog, n uint64, meter string) string {
+	if scaled, ok := meters.Scaled(meter, n); ok {
+		return scaled
+	}
 	if currency, ok := money.Currency(meter); ok {
 		return money.Format(n, currency)
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/creto-systems/creto/access/names"
 	"github.com/creto-systems/creto/access/provision"
 	"github.com/creto-systems/creto/ledger/outbox"
+	"github.com/creto-systems/creto/meter/budgets"
 	meterkind "github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/money"
 	"github.com/creto-systems/creto/nhi"
@@ -168,7 +169,8 @@ type request struct {
 	summary display.Summary
 	brief   display.Summary // without parameters, for channels that must not have them
 
-	budget *budget // nil unless a person asks for a higher budget
+	reserved []string // the amounts, each in its meter's unit
+	budget   *budget  // nil unless a person asks for a higher budget
 }
 
 func readRequest(state *approvalapi.State, id uint64) (*request, error) {
@@ -183,6 +185,15 @@ func readRequest(state *approvalapi.State, id uint64) (*request, error) {
 	summary.Facts = append(approvalapi.TaskFacts(detail.GetRunTask()), summary.Facts...)
 	shown.Parameters, shown.Memory = nil, nil
 	r := &request{Approval: a, detail: detail, summary: summary, brief: display.Summarize(shown)}
+	for _, one := range a.Reserve {
+		amount := fmt.Sprintf("%d %s", one.Amount, one.Meter)
+		if currency, ok := money.Currency(one.Meter); ok {
+			amount = money.Format(one.Amount, currency)
+		} else if scaled, ok := budgets.Meters(state.View).Scaled(one.Meter, one.Amount); ok {
+			amount = scaled
+		}
+		r.reserved = append(r.reserved, amount)
+	}
 	if b := a.Budget; b != nil {
 		period, _ := meterkind.ParsePeriod(b.Period)
 		r.budget = readBudget(state, b.Account, b.Meter, period)
@@ -260,23 +271,16 @@ func (r *request) facts() []fact {
 	if r.Budget != nil {
 		return r.budgetFacts()
 	}
-	var delegation, reserved, why []string
+	var delegation, why []string
 	for _, rule := range r.detail.GetRules() { // without what the call lacks, which would reveal its arguments
 		why = append(why, approvalapi.RuleSentence(r.Approval, rule.GetId(), rule.GetReason()))
 	}
 	for _, id := range r.detail.GetDelegation() {
 		delegation = append(delegation, r.name(id))
 	}
-	for _, one := range r.Reserve {
-		amount := fmt.Sprintf("%d %s", one.Amount, one.Meter)
-		if currency, ok := money.Currency(one.Meter); ok {
-			amount = money.Format(one.Amount, currency)
-		}
-		reserved = append(reserved, amount)
-	}
 	facts := []fact{
 		{"Agent", r.name(r.Agent.String())}, {"Operation", r.Action.Operation}, {"Resource", r.brief.Resource},
-		{"Delegation", strings.Join(delegation, " > ")}, {"Why", strings.ReplaceAll(strings.Join(why, " "), "`", `"`)}, {"Reserves", strings.Join(reserved, ", ")},
+		{"Delegation", strings.Join(delegation, " > ")}, {"Why", strings.ReplaceAll(strings.Join(why, " "), "`", `"`)}, {"Reserves", strings.Join(r.reserved, ", ")},
 	}
 	facts = append(facts, fact{"Caused by", strings.Join(approvalapi.CauseSentences(r.detail), " ")})
 	if r.detail.GetCredentials() > 0 {

@@ -19,6 +19,7 @@ import (
 	"github.com/creto-systems/creto/evidence/timeline/kinds"
 	"github.com/creto-systems/creto/ledger/verify"
 	meterkind "github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/meter/limits"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
 	"github.com/creto-systems/creto/oversight/kind"
@@ -208,7 +209,7 @@ func (r *Reader) eventsOf(ctx context.Context, log *timeline.Reader, views ...*c
 		return nil, err
 	}
 	r.NamesHidden = r.NamesHidden || log.NamesHidden
-	events := make([]Event, len(rows))
+	events, meters := make([]Event, len(rows)), limits.TenantMeters(ctx, r.conn, r.tenant).Cached()
 	for i, view := range views {
 		leaf, err := verify.DecodeLeaf(view.GetLeaf())
 		if err != nil {
@@ -216,7 +217,7 @@ func (r *Reader) eventsOf(ctx context.Context, log *timeline.Reader, views ...*c
 		}
 		e := Event{Row: &rows[i], Outcome: leaf.Outcome.Code.String()}
 		for _, q := range leaf.Quantities {
-			e.Quantities = append(e.Quantities, Quantity(q.Meter, q.N))
+			e.Quantities = append(e.Quantities, Quantity(meters, q.Meter, q.N))
 		}
 		events[i] = e
 	}

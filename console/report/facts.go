@@ -13,6 +13,7 @@ import (
 	"github.com/creto-systems/creto/billing/invoice"
 	"github.com/creto-systems/creto/evidence/timeline"
 	"github.com/creto-systems/creto/internal/lazy/regexp"
+	"github.com/creto-systems/creto/meter/limits"
 	"github.com/creto-systems/creto/meter/money"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/oversight/display"
@@ -33,16 +34,20 @@ var (
 )
 
 // Quantity describes an amount of a meter, such as "0.14 USD" or "1,200 input tokens".
-func Quantity(meter string, n uint64) string {
+func Quantity(meters limits.Catalog, meter string, n uint64) string {
+	if scaled, ok := meters.Scaled(meter, n); ok {
+		return scaled
+	}
 	if currency, ok := money.Currency(meter); ok {
 		return invoice.Grouped(money.Number(n, currency)) + " " + currency
 	}
 	return invoice.Grouped(strconv.FormatUint(n, 10)) + " " + timeline.MeterWords(meter)
 }
 
+// quantitiesInWords describes the usage of a model call, whose meters are standard.
 func quantitiesInWords(quantities map[string]uint64) (list []string) {
 	for _, meter := range slices.Sorted(maps.Keys(quantities)) {
-		list = append(list, Quantity(meter, quantities[meter]))
+		list = append(list, Quantity(nil, meter, quantities[meter]))
 	}
 	return list
 }

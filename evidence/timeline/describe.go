@@ -89,7 +89,7 @@ func (a *action) describe() Row {
 		r.Text = a.phrase()
 	}
 	if len(others) > 0 && r.Category != Message {
-		r.note(metered(strings.Join(others, ", ")))
+		r.note(metered(a.amounts(others)))
 	}
 	if a.refusal != nil && !a.refusedFor(oversight.ReasonNotNeeded) {
 		r.refuse(a.event)
@@ -153,6 +153,11 @@ func (r *Row) refuse(e *event) {
 // refusalMessage returns the cause of a refusal, with a budget's amounts rounded.
 func (e *event) refusalMessage() string {
 	if e.refusal.Currency == "" {
+		if e.refusal.Cause == refusal.Quota && e.meters != nil {
+			if m, err := e.meters(e.refusal.Meter.Meter); err == nil {
+				return e.refusal.InUnit(m)
+			}
+		}
 		return e.refusal.Message
 	}
 	m := *e.refusal.Meter
@@ -175,16 +180,23 @@ func roundApart(want, left uint64, currency string) (uint64, uint64) {
 	return want, left
 }
 
-func (a *action) describeUsage(r *Row) {
+// amounts lists quantities, each in its meter's unit.
+func (e *event) amounts(quantities []verify.Quantity) string {
 	var amounts []string
-	for _, q := range a.usage.Quantities {
+	for _, q := range quantities {
 		if currency, ok := money.Currency(q.Meter); ok {
 			amounts = append(amounts, money.Format(q.N, currency))
+		} else if scaled, ok := e.meters.Scaled(q.Meter, q.N); ok {
+			amounts = append(amounts, scaled)
 		} else {
 			amounts = append(amounts, grouped(q.N)+" "+q.Meter)
 		}
 	}
-	r.Text = Sentence{metered(a.verb("use", "Used") + " " + strings.Join(amounts, ", "))}
+	return strings.Join(amounts, ", ")
+}
+
+func (a *action) describeUsage(r *Row) {
+	r.Text = Sentence{metered(a.verb("use", "Used") + " " + a.amounts(a.usage.Quantities))}
 	if r.Model, r.Session = a.dim("model"), a.dim(meter.DimSession); r.Model != "" {
 		r.Text = append(r.Text, words(" of "), a.model(r.Model))
 	} else if tool := a.dim("tool"); tool != "" {
@@ -207,7 +219,7 @@ func (a *action) finishCall(r *Row) {
 	case a.end != nil:
 		r.Events, r.Suspect = []uint64{a.end.Index}, r.Suspect || a.end.suspect
 		if others := r.count(a.end.Quantities, false); len(others) > 0 {
-			r.note(metered(strings.Join(others, ", ")))
+			r.note(metered(a.amounts(others)))
 		}
 		if served := a.end.dim("model"); served != "" && served != r.Model {
 			r.note(words("Served by "), a.model(served))

@@ -9,6 +9,7 @@ import (
 	"github.com/creto-systems/creto/ledger/verify"
 	message "github.com/creto-systems/creto/messaging/kind"
 	meter "github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/meter/limits"
 	"github.com/creto-systems/creto/nhi"
 	oversight "github.com/creto-systems/creto/oversight/kind"
 	"github.com/creto-systems/creto/oversight/toolcheck"
@@ -23,6 +24,7 @@ type event struct {
 	body, detail []byte
 	suspect      bool
 	refusal      *refusal.Refusal // nil if the event was accepted
+	meters       limits.Catalog   // nil if no words are needed
 
 	// At most one of these is set, by kind.
 	reserve *meter.CallReserveBody

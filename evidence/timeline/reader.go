@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/creto-systems/creto/meter/limits"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	sandbox "github.com/creto-systems/creto/sandbox/kind"
@@ -230,7 +231,9 @@ func (r *Reader) Describe(ctx context.Context, views ...*cretov1.EventView) ([]R
 		return nil, err
 	}
 	rows := make([]Row, len(actions))
+	meters := limits.TenantMeters(ctx, r.Conn, r.Tenant).Cached()
 	for i, a := range actions {
+		a.meters = meters
 		rows[i] = a.describe()
 	}
 	return rows, r.name(ctx, rows)
@@ -246,7 +249,12 @@ func (r *Reader) rows(ctx context.Context, actions []*action, words bool) ([]Row
 	}
 	actions = slices.DeleteFunc(actions, (*action).toldBySettlement)
 	rows := make([]Row, len(actions))
+	var meters limits.Catalog
+	if words {
+		meters = limits.TenantMeters(ctx, r.Conn, r.Tenant).Cached()
+	}
 	for i, a := range actions {
+		a.meters = meters
 		rows[i] = a.row()
 	}
 	// A spare is reserved with the previous call's settlement, long before its own call.

@@ -152,7 +152,7 @@ func (c Costs) Cells() (amount, currency string) {
 }
 
 // count adds money and tokens to the row, and describes the other quantities.
-func (r *Row) count(quantities []verify.Quantity, reversal bool) (others []string) {
+func (r *Row) count(quantities []verify.Quantity, reversal bool) (others []verify.Quantity) {
 	for _, q := range quantities {
 		currency, isMoney := money.Currency(q.Meter)
 		switch {
@@ -161,7 +161,7 @@ func (r *Row) count(quantities []verify.Quantity, reversal bool) (others []strin
 		case isMoney:
 			r.Cost.add(currency, money.Amount(q.N))
 		case reversal || !strings.HasPrefix(q.Meter, "llm_tokens_"):
-			others = append(others, grouped(q.N)+" "+q.Meter)
+			others = append(others, q)
 		case strings.Contains(q.Meter, "input") || strings.Contains(q.Meter, "cache"):
 			r.InputTokens += q.N
 		default:

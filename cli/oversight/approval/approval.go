@@ -164,8 +164,7 @@ func printApproval(env *cmdenv.Env, v approvalView) error {
 	if env.Settings.Quiet || env.Settings.Output != "table" {
 		return env.PrintObject(v)
 	}
-	v.Summary = v.summarize(env.Label)
-	_, err := io.WriteString(env.Stdout(), approvalText(v, env.Label))
+	_, err := io.WriteString(env.Stdout(), v.text(env))
 	return err
 }
 

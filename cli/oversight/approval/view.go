@@ -72,8 +72,8 @@ type approvalView struct {
 
 	detailView
 
-	SignedBy string   `json:"-" table:"-"` // set once the signature is verified
-	Reserves []string `json:"-" table:"-"` // each reservation, with the account that pays
+	SignedBy string            `json:"-" table:"-"` // set once the signature is verified
+	Reserves []reservationView `json:"-" table:"-"`
 
 	Summary display.Summary `json:"-" table:"-"`
 
@@ -111,11 +111,11 @@ func approvalOf(p *cretov1.Approval) approvalView {
 			v.Reserve = make(map[string]cmdenv.Count)
 		}
 		v.Reserve[q.GetMeter()] += cmdenv.Count(q.GetN())
-		line := fmt.Sprintf("%d %s", q.GetN(), q.GetMeter())
+		r := reservationView{meter: q.GetMeter(), n: q.GetN(), amount: fmt.Sprintf("%d %s", q.GetN(), q.GetMeter())}
 		if at := cmdenv.IDOf(q.GetAccount()); at != v.Account {
-			line += " of account " + at
+			r.payer = " of account " + at
 		}
-		v.Reserves = append(v.Reserves, line)
+		v.Reserves = append(v.Reserves, r)
 	}
 	for _, w := range p.GetVotes() {
 		v.Votes = append(v.Votes, voteView{
@@ -143,6 +143,26 @@ func (v approvalView) summarize(label labeler) display.Summary {
 		r.Rules = append(r.Rules, display.Rule(rule))
 	}
 	return display.Summarize(r)
+}
+
+type reservationView struct {
+	meter         string
+	n             uint64
+	amount, payer string // in words
+}
+
+// text is approvalText with names, and with amounts in their meters' units.
+func (v approvalView) text(env *cmdenv.Env) string {
+	v.Summary = v.summarize(env.Label)
+	v.Reserves = slices.Clone(v.Reserves)
+	for i, r := range v.Reserves {
+		if env.Currency(r.meter) != "" {
+			v.Reserves[i].amount = env.Quantity(r.meter, r.n)
+		} else if env.HasUnit(r.meter) {
+			v.Reserves[i].amount = env.Quantity(r.meter, r.n) + " of " + r.meter
+		}
+	}
+	return approvalText(v, env.Label)
 }
 
 // labeler replaces the IDs in a text with names, as Env.Label does.
@@ -262,7 +282,7 @@ func approvalText(v approvalView, label labeler) string {
 	line("delegation", "%s", v.Link)
 	line("account", "%s", label.withName(names.Account, v.Account))
 	for _, r := range v.Reserves {
-		line("reserves", "%s", r)
+		line("reserves", "%s%s", r.amount, r.payer)
 	}
 	if v.Reasons != "" {
 		block("reason", "(unverified, written by the agent)", v.Reasons)

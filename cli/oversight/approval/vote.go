@@ -221,8 +221,7 @@ func (o *voteOptions) present(ctx context.Context, env *cmdenv.Env, w *signing.A
 			return escalationView{e.Chain, e.Step, cmdenv.InstantNs(e.Time), undeliverable, cmdenv.Count(e.Report)}
 		})
 	}
-	v.Summary = v.summarize(env.Label)
-	fmt.Fprintln(env.Err, cmdenv.Visible(approvalText(v, env.Label)))
+	fmt.Fprintln(env.Err, cmdenv.Visible(v.text(env)))
 	if q.EscalationsUnchecked {
 		env.Infof("warning: a step ended before its timeout; its cause was not checked, because it was pruned or your role cannot read it")
 	}
