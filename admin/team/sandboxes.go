@@ -121,8 +121,8 @@ when {
   %s
 };`
 
-	// A git fetch and the audit of "npm install" only read, although they use POST. An object in Git LFS
-	// changes nothing until a push names it. A sandbox host of release 0.6 states no effect, and is left
+	// A git fetch and the audit of "npm install" only read, although they use POST. The node uploads to Git LFS
+	// only for an allowed push. A sandbox host of release 0.6 states no effect, and is left
 	// with the end of the path until it is upgraded.
 	writesRule = `@oversight("` + Chain + `")
 @reason("The request can change something outside the sandbox.")

@@ -134,7 +134,6 @@ func describeWork(w io.Writer, dir string, m savedwork.Manifest, id uint64) {
 	}
 	if m.LFSObjects > 0 {
 		fmt.Fprintf(w, "To get their files in Git LFS, also run:\n  cp -R %s \"$(git rev-parse --git-common-dir)\"\n", quote(savedwork.LFSDir))
-		fmt.Fprintln(w, "If the host already has the commits, send their files with: git lfs push --all origin HEAD")
 	}
 }
 

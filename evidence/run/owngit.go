@@ -24,6 +24,7 @@ var ownGit = []string{
 	"diff-files --raw -z --ignore-submodules=dirty",
 	"for-each-ref --format=%(objectname)*",
 	"grep --files-with-matches -e",
+	"hash-object --no-filters -- .git/lfs/objects/*",
 	"lfs fetch --exclude= --include=*",
 	"lfs install --local",
 	"lfs ls-files --long",

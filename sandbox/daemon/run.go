@@ -3,6 +3,7 @@ package daemon
 import (
 	"context"
 	"crypto/rand"
+	"io"
 	"slices"
 
 	"google.golang.org/grpc/codes"
@@ -31,6 +32,10 @@ func (s runSandbox) Exec(ctx context.Context, c guest.Command) (int, error) {
 func (s runSandbox) Exists(ctx context.Context, path string) (bool, error) {
 	size, err := workSandbox{guest: s.instance.guest}.Size(ctx, path)
 	return err == nil && size >= 0, err
+}
+
+func (s runSandbox) Download(ctx context.Context, path string, w io.Writer) error {
+	return workSandbox{guest: s.instance.guest}.Download(ctx, path, w)
 }
 
 func (s runSandbox) HasFiles(ctx context.Context, path string) bool {

@@ -211,7 +211,7 @@ func (s *session) openEgress() (err error) {
 	}
 	if s.actions != nil {
 		hooks.Actions, hooks.ToolHook = s.actions.checker, hook.NewServer(s.actions.checker)
-		hooks.Pushes = s.delivery
+		hooks.Pushes, hooks.LFS = s.delivery, s.delivery
 		hooks.ActionToken = s.actionToken.Value
 	}
 	s.mu.Lock()

@@ -146,6 +146,11 @@ func (p *proxy) serve(w http.ResponseWriter, req *http.Request) *refusal {
 	if gitwire.MayPush(req, q.path) {
 		return p.servePush(w, req, q)
 	}
+	if s.isRun() {
+		if upload := gitwire.ReadLFSUpload(req, q.path); upload != nil {
+			return p.serveUpload(w, req, q, upload)
+		}
+	}
 	return p.forward(w, req, q)
 }
 
@@ -171,6 +176,9 @@ func (p *proxy) forward(w http.ResponseWriter, req *http.Request, q question) *r
 	}, p.cancel})()
 	if q.push != nil && s.isRun() {
 		execution, no := s.authorizePush(req.Context(), q)
+		if no == nil {
+			no = s.sendObjects(req.Context(), q, execution)
+		}
 		if no != nil {
 			s.refuse(g.rules, q, no)
 			return no

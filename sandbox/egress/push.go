@@ -166,11 +166,16 @@ func (s *Session) authorizePush(ctx context.Context, q question) (*toolcheck.Exe
 		s.reportPush(q, e, true)
 		return nil, deny(rulePush, "nothing was pushed, because an approver asks for another push: %s", e.Edited)
 	case len(reasons) > 0 && !e.Approved:
-		s.pushDone(q, nil, errNoApprover)
-		_ = s.hooks.Actions.Report(context.WithoutCancel(s.ctx), e, false) // otherwise its outcome becomes unknown
+		s.abortPush(q, e, errNoApprover)
 		return nil, deny(rulePush, "nothing was pushed: %s\n%v", strings.Join(reasons, "; "), errNoApprover)
 	}
 	return e, nil
+}
+
+// abortPush ends a push that the ledger has allowed, and that is not sent.
+func (s *Session) abortPush(q question, e *toolcheck.Execution, cause error) {
+	s.pushDone(q, nil, cause)
+	_ = s.hooks.Actions.Report(context.WithoutCancel(s.ctx), e, false) // otherwise its outcome becomes unknown
 }
 
 func (s *Session) pushDone(q question, updated []string, err error) {

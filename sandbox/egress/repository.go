@@ -22,22 +22,35 @@ type repository struct {
 	url *url.URL
 }
 
-// SetRepository notes the run's repository, and reports whether it did. Only the first valid URL counts.
-func (s *Session) SetRepository(text string) bool {
+// parseRepository returns nil for an invalid URL.
+func parseRepository(text string) *repository {
 	u, err := url.Parse(text)
 	if err != nil || u.Scheme != "https" {
-		return false
+		return nil
 	}
 	at, err := parseAuthority(u.Host)
+	if err != nil {
+		return nil
+	}
 	if at.port == 0 {
 		at.port = 443
 	}
-	return err == nil && s.repository.CompareAndSwap(nil, &repository{at, u})
+	return &repository{at, u}
+}
+
+// is returns false for a nil repository.
+func (r *repository) is(at endpoint, path string) bool {
+	return r != nil && r.endpoint == at && gitwire.Normalize(r.url.EscapedPath()) == gitwire.Normalize(path)
+}
+
+// SetRepository notes the run's repository, and reports whether it did. Only the first valid URL counts.
+func (s *Session) SetRepository(text string) bool {
+	r := parseRepository(text)
+	return r != nil && s.repository.CompareAndSwap(nil, r)
 }
 
 func (s *Session) isRunRepository(at endpoint, path string) bool {
-	r := s.repository.Load()
-	return r != nil && r.endpoint == at && gitwire.Normalize(r.url.EscapedPath()) == gitwire.Normalize(path)
+	return s.repository.Load().is(at, path)
 }
 
 // classify sets the effect of a request, and the repository of a git or LFS request.

@@ -53,6 +53,8 @@ type Hooks struct {
 	ActionToken func(context.Context) ([]byte, error)
 	// Pushes follows a run's pushes.
 	Pushes PushWatcher
+	// LFS sends a run's objects in Git LFS. Without it, the run can upload none.
+	LFS LFSSender
 }
 
 // A Session is the network of one sandbox. It is safe for concurrent use.

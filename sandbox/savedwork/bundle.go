@@ -55,10 +55,7 @@ func (s *saver) planRepositories(ctx context.Context) (ok bool) {
 func (s *saver) planBundle(ctx context.Context, r *repository) error {
 	var known []string
 	if r.isMain {
-		known = s.fetched
-	}
-	if r.isMain && (s.Delivered || !s.exists(ctx, r.gitDir+"/lfs/objects")) {
-		known = slices.Concat(known, s.Pushed)
+		known = slices.Concat(s.fetched, s.Pushed)
 	}
 	h, err := s.missing(ctx, r, known)
 	if err == nil && !r.isMain {

@@ -24,11 +24,8 @@ type Upload interface {
 
 // Options say what the run has done, and where to save.
 type Options struct {
-	// Pushed has the commits that have reached the git host.
+	// Pushed has the commits that have reached the git host, with their objects in Git LFS.
 	Pushed []string
-	// Delivered is set if delivery has succeeded. Otherwise those commits can lack their files in Git
-	// LFS, so a clone with such files has them saved too.
-	Delivered bool
 	// Always saves also if nothing has changed since the last save.
 	Always bool
 	// Open starts an upload. One that is not committed is dropped.

@@ -16,7 +16,9 @@ func (f *finisher) checkContinuation(ctx context.Context, head string) {
 	case files != "":
 		f.lose("an earlier run has left conflict markers, which are still in %.300q", files)
 	}
-	f.checkEarlierLFS(ctx, cmp.Or(head, origin+f.continues))
+	if isOnHost := head == "" || f.branchOf(head) != ""; isOnHost { // otherwise no allowed push needs its objects
+		f.checkEarlierLFS(ctx, cmp.Or(head, origin+f.continues))
+	}
 	if head == "" {
 		return
 	}

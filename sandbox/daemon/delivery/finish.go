@@ -91,9 +91,6 @@ func (r *Run) finisher(t *task, req *cretov1.FinishRunRequest) func() (runspec.R
 		defer cancel()
 		f := &finisher{Run: r, task: t, waiting: waiting, result: runspec.Result{Sandbox: r.Claim, Template: r.Template}}
 		f.finish(ctx, req.GetSucceeded(), req.GetAnswer())
-		r.mu.Lock()
-		r.delivered = len(f.result.Undelivered) == 0
-		r.mu.Unlock()
 		if err := f.act(r.alive, kind.ActionResult, f.result, 0, nil); err != nil {
 			f.notify("the ledger did not record the run's result: %v", err)
 		}
@@ -132,11 +129,7 @@ func (f *finisher) finish(ctx context.Context, succeeded bool, answer string) {
 }
 
 // isComplete reports whether all the work so far is saved.
-func (f *finisher) isComplete() bool {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return len(f.result.Undelivered) == 0 && len(f.missingLFS) == 0
-}
+func (f *finisher) isComplete() bool { return len(f.result.Undelivered) == 0 }
 
 func (f *finisher) lose(format string, args ...any) {
 	f.result.Undelivered = append(f.result.Undelivered, valid(fmt.Sprintf(format, args...)))

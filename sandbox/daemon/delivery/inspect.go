@@ -26,7 +26,17 @@ const uncheckedFinding = "the commits could not be checked for credentials, as w
 // inspected returns a push with its findings. A push to another repository needs approval anyway, so
 // it has none if its commits cannot be read.
 func (r *Run) inspected(a runspec.Push) runspec.Push {
-	var commits, known []string
+	commits, known := commitsOf(a)
+	findings, err := r.inspect(r.alive, commits, known)
+	if err != nil && a.RunRepository {
+		findings = append(findings, uncheckedFinding)
+	}
+	a.Findings, a.OwnBranches = findings, a.OwnBranches && len(findings) == 0
+	return a
+}
+
+// commitsOf returns the new and the old commits of a push's refs.
+func commitsOf(a runspec.Push) (commits, known []string) {
 	for _, u := range a.Updates {
 		if !gitwire.IsZero(u.New) {
 			commits = append(commits, u.New)
@@ -35,12 +45,14 @@ func (r *Run) inspected(a runspec.Push) runspec.Push {
 			known = append(known, u.Old)
 		}
 	}
-	findings, err := r.inspect(r.alive, commits, known)
-	if err != nil && a.RunRepository {
-		findings = append(findings, uncheckedFinding)
-	}
-	a.Findings, a.OwnBranches = findings, a.OwnBranches && len(findings) == 0
-	return a
+	return commits, known
+}
+
+// pushedCommits returns the commit that the run last pushed to each ref of its repository.
+func (r *Run) pushedCommits() []string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return slices.Sorted(maps.Values(r.refs))
 }
 
 // checkFindings returns an error unless a commit can go to the host without approval.
@@ -52,15 +64,13 @@ func (r *Run) checkFindings(ctx context.Context, commit string) error {
 	return err
 }
 
-// inspect returns what may be private in the history of some commits. It skips what the host already
-// has: the known commits, those that the clone has fetched, and those that the run has pushed.
+// inspect returns what may be private in some commits and their objects in Git LFS. It skips what
+// the host already has: the known commits, those that the clone has fetched, and those that the run has pushed.
 //
 // The git that it runs can be the agent's own program, so this finds mistakes, and no deceit.
 func (r *Run) inspect(ctx context.Context, commits, known []string) (findings []string, _ error) {
-	r.mu.Lock()
-	dir := r.clone.Dir
-	known = slices.Concat(known, slices.Sorted(maps.Values(r.refs)))
-	r.mu.Unlock()
+	dir := r.Dir()
+	known = slices.Concat(known, r.pushedCommits())
 	commits = slices.DeleteFunc(slices.Clone(commits), func(id string) bool { return slices.Contains(known, id) })
 	if len(commits) == 0 || dir == "" {
 		return nil, nil
@@ -72,6 +82,7 @@ func (r *Run) inspect(ctx context.Context, commits, known []string) (findings []
 	s := &patchScanner{uploads: uploads}
 	// --ignore-missing covers only the commits after it.
 	err = r.gitTo(ctx, s, dir, slices.Concat(showPatches, commits, []string{"--ignore-missing", "--not", "--remotes=origin"}, known, []string{"--"})...)
+	err = errors.Join(err, r.scanObjects(ctx, s, s.objects))
 	findings, failure := s.finish()
 	if s.commit != "" { // the push has new commits
 		for _, source := range r.Sandbox.PrivateSources(ctx) {

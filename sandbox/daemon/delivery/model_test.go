@@ -6,6 +6,7 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"math/rand/v2"
 	"net/url"
@@ -110,6 +111,14 @@ func (w *world) Exec(ctx context.Context, c guest.Command) (int, error) {
 func (*world) Exists(_ context.Context, path string) (bool, error) {
 	_, err := os.Lstat(path)
 	return err == nil, nil
+}
+
+func (*world) Download(_ context.Context, path string, w io.Writer) error {
+	content, err := os.ReadFile(path)
+	if err == nil {
+		_, err = w.Write(content)
+	}
+	return err
 }
 
 func exitCode(err error) (int, error) {

@@ -14,6 +14,7 @@ import (
 	"os/exec"
 	"path"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 
@@ -86,14 +87,19 @@ func (h *modelHost) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	run, fault, n := h.run, h.fault, h.requests
 	h.mu.Unlock()
 	isLFS := strings.Contains(req.URL.Path, "/info/lfs/")
+	isRun := run != nil && req.UserAgent() != "colleague"
+	upload := gitwire.ReadLFSUpload(req, req.URL.Path)
+	isHeld := func(o gitwire.LFSObject) bool { return len(run.ReleasedTo(o.ID)) == 0 }
 	switch {
+	case isRun && upload != nil && slices.ContainsFunc(upload.Objects, isHeld):
+		gitwire.SkipObjects(w, upload.Objects)
 	case fault == noLFS && isLFS, fault == outage && isLFS: // git-lfs would repeat a 503 for a long time
 		http.Error(w, `{"message": "quota exceeded"}`, http.StatusForbidden)
 	case isLFS:
 		h.serveLFS(w, req, body)
 	case fault == outage, fault == twoErrors && n <= 2:
 		http.Error(w, "try later", http.StatusBadGateway)
-	case !isPush || run == nil || req.UserAgent() == "colleague":
+	case !isPush || !isRun:
 		h.serveGit(w, req)
 	default:
 		head := must(gitwire.ReadPush(req))
@@ -106,6 +112,11 @@ func (h *modelHost) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 		if !a.OwnBranches && h.refusesApprovals {
 			reply.Reject("denied", "nobody approves it")
 			run.Done(a, nil, errors.New("nobody approves it"))
+			return
+		}
+		if err := reply.KeepAlive(stallTime/8, func() error { return run.SendObjects(req.Context(), a) }); err != nil {
+			reply.Reject("denied", err.Error())
+			run.Done(a, nil, err)
 			return
 		}
 		switch {

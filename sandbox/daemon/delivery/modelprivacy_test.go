@@ -81,6 +81,9 @@ func (o *outcome) checkPrivacy() *finding {
 	o.seen[o.visibility]++
 	app := filepath.Join(o.host.root, "app.git")
 	readable := o.sh(app, "git cat-file --batch --batch-all-objects") + strings.Join(o.host.posted, "\n")
+	for _, content := range o.host.objects {
+		readable += string(content)
+	}
 	isPrivate := o.visibility == private || o.visibility == ""
 	forbidden := []string{"COMMAND-MARKER", credential, leak}
 	if !isPrivate {

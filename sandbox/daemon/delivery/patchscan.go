@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/creto-systems/creto/oversight/mask"
+	"github.com/creto-systems/creto/sandbox/egress/gitwire"
 )
 
 const (
@@ -27,6 +28,8 @@ var errPatchesTooLarge = errors.New("the commits have too much text to check the
 type patchScanner struct {
 	uploads  map[string]bool
 	findings []string
+	objects  []lfsObject     // that the commits point to
+	noted    map[string]bool // their IDs
 
 	line     []byte // the incomplete one
 	isLong   bool   // its start has been handled
@@ -66,7 +69,7 @@ func (s *patchScanner) readLine(line string) (added bool) {
 	switch inHeader := s.inDiff && s.marker == ""; {
 	case strings.HasPrefix(line, "commit "):
 		s.endSection(false)
-		s.commit = fmt.Sprintf("%.8s", strings.TrimPrefix(line, "commit "))
+		s.commit = strings.TrimSpace(strings.TrimPrefix(line, "commit "))
 	case strings.HasPrefix(line, "diff "):
 		s.endSection(true)
 	case !s.inDiff:
@@ -82,10 +85,25 @@ func (s *patchScanner) readLine(line string) (added bool) {
 	case inHeader && strings.HasPrefix(line, "+++ "):
 		s.startFile(strings.TrimPrefix(unquotePath(line[len("+++ "):]), "b/"))
 	case !inHeader && strings.HasPrefix(line, s.marker):
+		s.notePointer(line[len(s.marker):])
 		s.add(line[len(s.marker):])
 		return true
 	}
 	return false
+}
+
+// notePointer finds the line of a file in Git LFS that names its object.
+func (s *patchScanner) notePointer(line string) {
+	id, isPointer := strings.CutPrefix(line, "oid sha256:")
+	if id = strings.TrimSpace(id); !isPointer || !(gitwire.LFSObject{ID: id}).HasValidID() {
+		return
+	}
+	if s.noted == nil {
+		s.noted = map[string]bool{}
+	}
+	if !s.noted[id] && s.scanned <= maxPatches {
+		s.objects, s.noted[id] = append(s.objects, lfsObject{id, s.commit, s.file}), true
+	}
 }
 
 // unquotePath decodes a path in a diff's header. Git ends one that has spaces with a tab.
@@ -140,7 +158,7 @@ func (s *patchScanner) endSection(nextIsDiff bool) {
 func (s *patchScanner) report(format string, args ...any) {
 	switch s.skip = true; {
 	case len(s.findings) < maxFindings:
-		s.findings = append(s.findings, valid("commit "+s.commit+" "+fmt.Sprintf(format, args...)))
+		s.findings = append(s.findings, valid(fmt.Sprintf("commit %.8s ", s.commit)+fmt.Sprintf(format, args...)))
 	case len(s.findings) == maxFindings:
 		s.findings = append(s.findings, "there are more findings")
 	}

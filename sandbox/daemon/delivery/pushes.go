@@ -275,11 +275,15 @@ func (r *Run) repeat(ctx context.Context, p *push) error {
 		flags = append(flags, "--push-option="+option)
 	}
 	return r.retry(ctx, func() (final bool, err error) {
-		err = r.gitPush(ctx, flags, fmt.Sprintf("https://%s:%d%s", a.Host, a.Port, a.Repository), refspecs...)
+		err = r.gitPush(ctx, flags, repositoryURL(a), refspecs...)
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		return p.attempts != attempts, err
 	})
+}
+
+func repositoryURL(a runspec.Push) string {
+	return fmt.Sprintf("https://%s:%d%s", a.Host, a.Port, a.Repository)
 }
 
 func (p *push) target() string {
@@ -310,5 +314,5 @@ func (r *Run) undelivered() (sentences []string) {
 		}
 		sentences = append(sentences, valid(text))
 	}
-	return append(sentences, r.missingLFS...)
+	return sentences
 }

@@ -43,6 +43,8 @@ type Sandbox interface {
 	Exec(context.Context, guest.Command) (int, error)
 	// Exists returns an error if it cannot tell.
 	Exists(ctx context.Context, path string) (bool, error)
+	// Download writes the content of a file, and stops at the writer's error.
+	Download(ctx context.Context, path string, w io.Writer) error
 	// HasFiles reports whether a directory exists and is not empty.
 	HasFiles(ctx context.Context, path string) bool
 	Remove(ctx context.Context, path string) error
@@ -79,6 +81,7 @@ type Clone struct {
 // A Run delivers the work of one run. It is safe for concurrent use.
 type Run struct {
 	Config
+	releases
 	alive context.Context
 	// stopWaiting ends patience, and so every wait for an approval.
 	patience    context.Context
@@ -104,11 +107,9 @@ type Run struct {
 	latest      string            // the last of those commits
 	created     []string          // those of the refs that the run has created
 	kept        []string          // the branches that this package has pushed
-	delivered   bool              // Finish has delivered all that it was to
 	finishAsked bool              // the command has called Finish
 	denied      bool              // a person has denied a push, so Creto sends no more
 	retryUntil  time.Time         // when the run stops repeating failed pushes; zero while they succeed
-	missingLFS  []string          // one sentence for each branch whose Git LFS objects did not arrive
 }
 
 // New returns a Run whose work ends with alive.

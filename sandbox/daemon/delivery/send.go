@@ -63,9 +63,6 @@ func (r *Run) pushOwn(ctx context.Context, commit, branch string) error {
 	if err := r.checkMayPublish(ctx); err != nil {
 		return err
 	}
-	if exists, err := r.Sandbox.Exists(ctx, r.clone.Dir+"/.git/lfs/objects"); exists || err != nil { // --no-verify skips the hook that sends them
-		r.pushLFS(ctx, commit, branch)
-	}
 	r.mu.Lock()
 	last := r.refs[heads+branch]
 	r.mu.Unlock()

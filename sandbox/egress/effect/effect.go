@@ -14,7 +14,7 @@ import (
 // The effects of a request.
 const (
 	Read    = "read"       // GET, HEAD, a fetch of git or Git LFS, or the audit of "npm install"
-	Upload  = "lfs_upload" // Git LFS stores an object in the repository that the run has cloned
+	Upload  = "lfs_upload" // Git LFS stores an object of a run's allowed push
 	MoveRef = "move_ref"   // a push, or a write to a route of a git host that can change a ref or its protection
 	Write   = "write"      // any other request
 )

@@ -3,7 +3,6 @@ package gitwire
 import (
 	"encoding/json"
 	"net/http"
-	"strings"
 
 	"github.com/creto-systems/creto/internal/lazy/regexp"
 )
@@ -24,11 +23,10 @@ func ClassifyLFS(req *http.Request, path string) (repository string, upload bool
 		return "", false
 	}
 	repository, route := parts[1], parts[2]
-	isJSON := req.Method == http.MethodPost && strings.HasPrefix(req.Header.Get("Content-Type"), "application/vnd.git-lfs+json")
 	switch {
 	case route == "" && (req.Method == http.MethodGet || req.Method == http.MethodPut):
 		return repository, req.Method == http.MethodPut
-	case route == "" || !isJSON:
+	case route == "" || !isLFSCall(req):
 		return "", false
 	case route != "objects/batch":
 		return repository, route == "verify" // locks/verify only lists locks

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"time"
 )
 
 // The first byte of a side-band packet.
@@ -33,6 +34,20 @@ func (r *Reply) Say(message string) {
 		r.send(bandProgress, fmt.Sprintf("creto: %.4000s\n", strings.TrimSuffix(line, "\n")))
 	}
 	r.send(bandData, "")
+}
+
+// KeepAlive returns the result of some work, and calls Say at intervals until then.
+func (r *Reply) KeepAlive(interval time.Duration, work func() error) error {
+	done := make(chan error, 1)
+	go func() { done <- work() }()
+	for tick := time.Tick(interval); ; {
+		select {
+		case err := <-done:
+			return err
+		case <-tick:
+			r.Say("")
+		}
+	}
 }
 
 func (r *Reply) send(band, payload string) {

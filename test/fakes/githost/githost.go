@@ -19,6 +19,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 )
@@ -39,6 +40,7 @@ type Server struct {
 	t      testing.TB
 	git    string
 	public sync.Map // by the path of the URL
+	first  atomic.Pointer[func(http.ResponseWriter, *http.Request) bool]
 }
 
 // Start starts a server that ends with the test.
@@ -87,8 +89,16 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	r.Body, r.ContentLength, r.TransferEncoding = io.NopCloser(bytes.NewReader(body)), int64(len(body)), nil
+	if serve := s.first.Load(); serve != nil && (*serve)(w, r) {
+		return
+	}
 	env := append(Env(), "GIT_PROJECT_ROOT="+s.Root, "GIT_HTTP_EXPORT_ALL=1", "REMOTE_USER="+user)
 	(&cgi.Handler{Path: s.git, Args: []string{"http-backend"}, Env: env}).ServeHTTP(w, r)
+}
+
+// Intercept gives a function each authenticated request. Git serves those for which it returns false.
+func (s *Server) Intercept(serve func(http.ResponseWriter, *http.Request) bool) {
+	s.first.Store(&serve)
 }
 
 // Create adds a repository such as acme/app.git, with one commit of files on main, and returns its URL.
