@@ -20,7 +20,7 @@ import (
 const maxSampleEgress = 1 << 30
 
 // decideSample charges what a session used since its previous sample. It renews the lease of a
-// session that may go on, and ends a session with its final sample.
+// session that may go on or that saves its work, and ends a session with its final sample.
 func (s *Sandbox) decideSample(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.Decision {
 	b, err := decodeSample(v, ev.Body)
 	if err != nil {
@@ -52,7 +52,10 @@ func (s *Sandbox) decideSample(v ledger.View, ev *ledger.Event, at ledger.Stamp)
 		c.finish(b.Claim, row)
 		return c.decision()
 	}
-	if session.End == "" {
+	if session.End != "" && session.Run && v.Active() >= level.FinalSaves {
+		session.Saving = cmp.Or(session.Saving, at.Time)
+	}
+	if isSaving := session.Saving != 0 && at.Time < session.Saving+kind.MaxSaveTime; session.End == "" || isSaving {
 		c.renew(b.Claim, row)
 	}
 	c.set(TableClaim, indexKey(b.Claim), row)

@@ -45,6 +45,8 @@ type Session struct {
 	Run bool `cbor:"21,keyasint,omitempty"` // the ledger counts its calls and actions
 	// StoppedBy is the person of the sandbox.stop that ended the run, or zero.
 	StoppedBy nhi.ID `cbor:"22,keyasint,omitzero"`
+	// Saving is the time of a run's first sample after End was set, from level.FinalSaves on.
+	Saving int64 `cbor:"23,keyasint,omitempty"`
 }
 
 // SessionConfig is what sessions need from other domains. Its functions are called in Apply and

@@ -29,7 +29,8 @@ func newWorkStore(s *Server) *workstore.Store {
 		return sources
 	}
 	free := func() (uint64, bool) { return s.raft.State().DiskFree, runtime.GOOS == "linux" }
-	return &workstore.Store{Dir: s.cfg.Path(datadir.RunWorkDir), Peers: peers, Free: free, Now: time.Now, Log: s.log}
+	now := func() time.Time { return s.clock.Now() }
+	return &workstore.Store{Dir: s.cfg.Path(datadir.RunWorkDir), Peers: peers, Free: free, Now: now, Log: s.log}
 }
 
 // ReadWorkCopy serves another node.

@@ -22,7 +22,10 @@ func hasPublicLog(getenv func(string) string) bool {
 	if getenv("GITLAB_CI") == "true" {
 		return getenv("CI_PROJECT_VISIBILITY") != "private"
 	}
-	if getenv("GITHUB_ACTIONS") != "true" { // Gitea and Forgejo set it too
+	if getenv("GITEA_ACTIONS") == "true" { // no job is told whether its private repository has public access
+		return true
+	}
+	if getenv("GITHUB_ACTIONS") != "true" {
 		return false
 	}
 	var event struct{ Repository *forge.Repository }

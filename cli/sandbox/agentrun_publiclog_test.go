@@ -19,13 +19,15 @@ func TestLogIsPublicUnlessTheJobsRepositoryIsPrivate(t *testing.T) {
 		}
 		return map[string]string{"GITHUB_ACTIONS": "true", "GITHUB_EVENT_PATH": file}
 	}
+	gitea := github(`{"repository": {"private": true, "permissions": {"push": true}}}`)
+	gitea["GITEA_ACTIONS"] = "true"
 	for name, c := range map[string]struct {
 		env  map[string]string
 		want bool
 	}{
 		"no job":            {nil, false},
 		"private":           {github(`{"repository": {"private": true, "visibility": "private"}}`), false},
-		"private on Gitea":  {github(`{"repository": {"private": true, "permissions": {"push": true}}}`), false},
+		"private on Gitea":  {gitea, true},
 		"internal":          {github(`{"repository": {"private": true, "visibility": "internal"}}`), true},
 		"public":            {github(`{"repository": {"private": false}}`), true},
 		"no repository":     {github(`{}`), true},

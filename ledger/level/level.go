@@ -220,6 +220,8 @@ const (
 
 	AmountUnits = V9 // the APIs refuse an amount without a unit for a meter with a scale; Apply does not change
 
+	FinalSaves = V9 // samples renew the lease of an ending run while its node saves the work
+
 	Restatements   = V9 // an invoice bills uninvoiced months, and can take back credit that has rolled over
 	CustomerCredit = V9 // a negative total reduces the amount due on the customer's later invoices
 	TrialEnds      = V9 // trials and paused days cost nothing, and a plan of another length can start at once

@@ -54,11 +54,20 @@ func (s *session) commitSamples(ctx context.Context) error {
 	}
 }
 
-func (s *session) takeSample(sequence uint64) *kind.SampleBody {
+// awaitEnd returns the end of a sandbox once that is destroyed. It returns nil at once while the sandbox
+// runs or saves its work, which can outlast the lease unless the samples go on.
+func (s *session) awaitEnd() *ending {
 	end := s.ending()
-	if end != nil {
-		<-s.destroyed
-	} else {
+	if isSaving := s.work != nil && !isClosed(s.work.ended); end == nil || isSaving {
+		return nil
+	}
+	<-s.destroyed
+	return end
+}
+
+func (s *session) takeSample(sequence uint64) *kind.SampleBody {
+	end := s.awaitEnd()
+	if end == nil {
 		s.observe()
 	}
 	sample := &kind.SampleBody{Claim: s.Claim, Sequence: sequence}

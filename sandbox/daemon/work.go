@@ -11,6 +11,7 @@ import (
 
 	"github.com/creto-systems/creto/internal/ctxtime"
 	"github.com/creto-systems/creto/sandbox/daemon/guest"
+	"github.com/creto-systems/creto/sandbox/kind"
 	"github.com/creto-systems/creto/sandbox/savedwork"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
@@ -19,7 +20,7 @@ const (
 	// maxSaveInterval is how much work a crash can lose. A node with a short lease saves more often.
 	maxSaveInterval = 2 * time.Minute
 	// saveTime limits one save. It is also how long an ended run can keep its instance.
-	saveTime = 2 * time.Minute
+	saveTime = time.Duration(kind.MaxSaveTime)
 	// drainSaveTime is how long a stopping node saves. With drainTimeout, it is below the minute that
 	// systemd and Kubernetes allow.
 	drainSaveTime = 40 * time.Second

@@ -68,11 +68,8 @@ func (s *Session) classify(req *http.Request, q *question) {
 		return
 	}
 	q.repository = gitwire.Normalize(path)
-	switch {
-	case !upload:
+	if !upload { // serveUpload knows whether an upload belongs to an allowed push
 		q.effect = effect.Read
-	case s.isRunRepository(q.endpoint, path):
-		q.effect = effect.Upload
 	}
 }
 

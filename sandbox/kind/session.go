@@ -30,6 +30,8 @@ const (
 	MaxLease   = int64(time.Hour)
 	MaxWait    = int64(10 * time.Minute)
 	MaxSecrets = 16
+	// MaxSaveTime is how long a node may keep an ended run to save its work.
+	MaxSaveTime = int64(2 * time.Minute)
 )
 
 // Network says what a session can reach.

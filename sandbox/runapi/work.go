@@ -59,7 +59,11 @@ func WorkKey(state *approvalapi.State, claim uint64) (*workstore.Key, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &workstore.Key{ID: id, Secret: [32]byte(secret)}, nil
+	key := &workstore.Key{ID: id, Secret: [32]byte(secret)}
+	if run, ok := sandbox.Get(state.View, claim); ok {
+		key.Owner = workstore.Owner{Agent: run.Agent, Person: sandbox.OwnerOf(state.View, run.Link)}
+	}
+	return key, nil
 }
 
 // WorkIsErased returns the function for [workstore.Store.Run]. It returns false if it cannot tell.

@@ -24,7 +24,7 @@ import (
 	"github.com/creto-systems/creto/sandbox/savedwork"
 )
 
-// A file is a header, and then each part as nonce ‖ AES-256-GCM. An unfinished save has a suffix.
+// A file is a header, its Owner, and then each part as nonce ‖ AES-256-GCM. An unfinished save has a suffix.
 type header struct {
 	Version           uint8
 	Final, Incomplete bool
@@ -35,6 +35,7 @@ type header struct {
 const (
 	version    = 1
 	headerSize = 27
+	ownerSize  = 2 * int64(len(nhi.ID{}))
 	sealedSize = savedwork.PartSize + 12 + 16
 
 	sweepInterval = 5 * time.Minute
@@ -42,14 +43,15 @@ const (
 	uploadTime = 10 * time.Minute
 )
 
-func offset(part uint32) int64 { return headerSize + int64(part)*sealedSize }
+func offset(part uint32) int64 { return headerSize + ownerSize + int64(part)*sealedSize }
 
 func (s *Store) path(id ID) string {
 	return filepath.Join(s.Dir, fmt.Sprintf("%x-%d-%x", id.Tenant[:], id.Claim, id.Key[:]))
 }
 
-// parseName returns the ID in the name of a finished save.
-func parseName(name string) (id ID, ok bool) {
+// parseName returns the ID in the name of a file, and whether that is a finished save.
+func parseName(name string) (id ID, finished bool) {
+	name, _, isUnfinished := strings.Cut(name, ".")
 	fields := strings.Split(name, "-")
 	if len(fields) != 3 {
 		return id, false
@@ -60,7 +62,7 @@ func parseName(name string) (id ID, ok bool) {
 	if errors.Join(badTenant, badClaim, badKey) != nil || len(tenant) != len(id.Tenant) || len(key) != len(id.Key) {
 		return id, false
 	}
-	return ID{nhi.ID(tenant), claim, nhi.Digest(key)}, true
+	return ID{nhi.ID(tenant), claim, nhi.Digest(key)}, !isUnfinished
 }
 
 // ReadCopy reads this server's copy. One that has expired or has a damaged header counts as missing.
@@ -122,7 +124,7 @@ func (s *Store) Write(key *Key, req *cretov1.WriteRunWorkRequest) error {
 		return nil
 	}
 	sealed := aead.Seal(nil, nil, req.GetData(), position(req.GetSequence(), req.GetPart(), req.GetLast()))
-	f, err := s.append(fmt.Sprint(path, ".", req.GetSequence()), req.GetPart(), sealed)
+	f, err := s.append(key, fmt.Sprint(path, ".", req.GetSequence()), req.GetPart(), sealed)
 	if err != nil {
 		return err
 	}
@@ -131,7 +133,7 @@ func (s *Store) Write(key *Key, req *cretov1.WriteRunWorkRequest) error {
 		return nil
 	}
 	h := header{version, req.GetFinal(), req.GetIncomplete(), req.GetSequence(), size, s.Now().UnixNano()}
-	if err := errors.Join(binary.Write(io.NewOffsetWriter(f, 0), binary.BigEndian, h), f.Sync(), f.Close()); err != nil {
+	if err := errors.Join(binary.Write(io.NewOffsetWriter(f, 0), binary.BigEndian, h), s.touch(f.Name()), f.Sync(), f.Close()); err != nil {
 		return err
 	}
 	if err := s.replace(f.Name(), path, h.Sequence); err != nil {
@@ -141,7 +143,7 @@ func (s *Store) Write(key *Key, req *cretov1.WriteRunWorkRequest) error {
 }
 
 // append writes a part of an unfinished save, and returns the open file.
-func (s *Store) append(path string, part uint32, sealed []byte) (*os.File, error) {
+func (s *Store) append(key *Key, path string, part uint32, sealed []byte) (*os.File, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	have := sizeOf(path)
@@ -149,9 +151,9 @@ func (s *Store) append(path string, part uint32, sealed []byte) (*os.File, error
 		return nil, status.Errorf(codes.FailedPrecondition, "this server lacks a part before %d", part)
 	}
 	growth := max(offset(part)+int64(len(sealed))-have, 0)
-	if free, known := s.Free(); known && uint64(max(s.used, 0)+growth) > free {
+	if err := s.checkRoom(key, growth); err != nil {
 		s.remove(path)
-		return nil, status.Error(codes.FailedPrecondition, "the server's disk has no room for saved work")
+		return nil, err
 	}
 	if err := os.MkdirAll(s.Dir, 0o700); err != nil {
 		return nil, err
@@ -160,12 +162,19 @@ func (s *Store) append(path string, part uint32, sealed []byte) (*os.File, error
 	if err != nil {
 		return nil, err
 	}
-	s.used += growth
-	if _, err := f.WriteAt(sealed, offset(part)); err != nil {
+	if s.files == nil {
+		s.files = map[string]usage{}
+	}
+	s.files[path] = usage{key.ID.Tenant, key.Owner, have + growth}
+	_, err = f.WriteAt(sealed, offset(part))
+	if err = errors.Join(err, binary.Write(io.NewOffsetWriter(f, headerSize), binary.BigEndian, key.Owner), s.touch(path)); err != nil {
 		return nil, errors.Join(err, f.Close())
 	}
 	return f, nil
 }
+
+// touch dates a file by the store's clock, with which removeExpired compares it.
+func (s *Store) touch(path string) error { return os.Chtimes(path, time.Time{}, s.Now()) }
 
 func (s *Store) replace(finished, path string, sequence uint64) error {
 	s.mu.Lock()
@@ -174,16 +183,19 @@ func (s *Store) replace(finished, path string, sequence uint64) error {
 		s.remove(finished)
 		return nil
 	}
-	s.used -= sizeOf(path)
-	return os.Rename(finished, path)
+	if err := os.Rename(finished, path); err != nil {
+		return err
+	}
+	s.files[path] = s.files[finished]
+	delete(s.files, finished)
+	return nil
 }
 
 // remove deletes a file. The caller holds the mutex.
 func (s *Store) remove(path string) {
-	size := sizeOf(path)
-	if err := os.Remove(path); err == nil {
-		s.used -= size
-	} else if !errors.Is(err, fs.ErrNotExist) {
+	if err := os.Remove(path); err == nil || errors.Is(err, fs.ErrNotExist) {
+		delete(s.files, path)
+	} else {
 		s.Log.Warn("saved work not deleted", "err", err)
 	}
 }
@@ -225,17 +237,18 @@ func (s *Store) removeExpired() (kept []ID) {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		s.Log.Warn("saved work not listed", "err", err)
 	}
-	s.used = 0
+	s.files = map[string]usage{}
 	for _, entry := range entries {
 		info, err := entry.Info()
 		if err != nil {
 			continue
 		}
-		s.used += info.Size()
+		path := filepath.Join(s.Dir, entry.Name())
 		id, finished := parseName(entry.Name())
+		s.files[path] = usage{id.Tenant, readOwner(path), info.Size()}
 		switch age := s.Now().Sub(info.ModTime()); {
 		case age > Retention, !finished && age > uploadTime:
-			s.remove(filepath.Join(s.Dir, entry.Name()))
+			s.remove(path)
 		case finished:
 			kept = append(kept, id)
 		}

@@ -43,6 +43,7 @@ type ID struct {
 type Key struct {
 	ID     ID
 	Secret [32]byte
+	Owner  Owner
 }
 
 func (k *Key) cipher() (cipher.AEAD, error) {
@@ -73,14 +74,13 @@ type Source func(context.Context, *cretov1.ReadWorkCopyRequest) (*cretov1.ReadWo
 type Store struct {
 	Dir   string
 	Peers func() []Source // the other servers
-	// Free returns the free space of the disk, or false if that is unknown. The store never takes more
-	// than it leaves free.
+	// Free returns the free space of the disk, or false if that is unknown.
 	Free func() (uint64, bool)
 	Now  func() time.Time
 	Log  *slog.Logger
 
-	mu   sync.Mutex // held while the size or the name of a file changes
-	used int64      // bytes of all files
+	mu    sync.Mutex       // held while the size or the name of a file changes
+	files map[string]usage // by path
 }
 
 // ErrNoWork means that no server that answers has work of the run.

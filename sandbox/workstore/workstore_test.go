@@ -6,6 +6,7 @@ import (
 	"errors"
 	"log/slog"
 	"os"
+	"path/filepath"
 	"slices"
 	"testing"
 	"time"
@@ -133,8 +134,8 @@ func TestUnfinishedSaveReplacesNothing(t *testing.T) {
 	c.now = c.now.Add(time.Hour)
 	s.sweep(t.Context(), func(context.Context, ID) bool { return false })
 	c.want(t, 0, []byte("earlier"))
-	if files, _ := os.ReadDir(s.Dir); len(files) != 1 || s.used != sizeOf(s.path(key.ID)) {
-		t.Errorf("got the files %v with %d bytes, want only the finished save", files, s.used)
+	if files, _ := os.ReadDir(s.Dir); len(files) != 1 || len(s.files) != 1 || s.files[s.path(key.ID)].size != sizeOf(s.path(key.ID)) {
+		t.Errorf("got the files %v and the usage %v, want only the finished save", files, s.files)
 	}
 }
 
@@ -181,11 +182,71 @@ func TestExpiredAndErasedWorkIsDeleted(t *testing.T) {
 
 func TestStoreLeavesRoomForTheLedger(t *testing.T) {
 	c := newCluster(t)
-	c.free = 2 * savedwork.PartSize
+	c.free = 12 * savedwork.PartSize
 	check(t, c.save(1, work(savedwork.PartSize), 0))
 	if err := c.save(2, work(2*savedwork.PartSize), 0); err == nil {
 		t.Error("the store took more than it left free")
 	}
 	c.want(t, 0, work(savedwork.PartSize))
 	check(t, c.save(3, work(10), 0))
+}
+
+func TestNobodyCanFillTheStoreForOthers(t *testing.T) {
+	const disk, size = 200_000, 1000
+	for name, c := range map[string]struct {
+		greedy func(n byte) Owner
+		other  Key
+	}{
+		"an agent": {func(byte) Owner { return Owner{nhi.ID{1}, nhi.ID{1}} }, Key{Owner: Owner{nhi.ID{2}, nhi.ID{1}}}},
+		"a person": {func(n byte) Owner { return Owner{nhi.ID{1, n}, nhi.ID{1}} }, Key{Owner: Owner{nhi.ID{2}, nhi.ID{2}}}},
+		"a tenant": {func(n byte) Owner { return Owner{nhi.ID{1, n}, nhi.ID{1, n}} }, Key{ID: ID{Tenant: nhi.ID{2}}}},
+	} {
+		dir := t.TempDir()
+		free := func() (uint64, bool) {
+			left := int64(disk)
+			files, _ := os.ReadDir(dir)
+			for _, file := range files {
+				left -= sizeOf(filepath.Join(dir, file.Name()))
+			}
+			return uint64(left), true
+		}
+		var s *Store
+		restart := func() {
+			s = &Store{Dir: dir, Free: free, Now: time.Now, Log: slog.Default()}
+			s.removeExpired()
+		}
+		save := func(key *Key) error {
+			return s.Write(key, &cretov1.WriteRunWorkRequest{Sequence: 1, Data: work(size), Last: true})
+		}
+		saveGreedily := func(n byte) error { return save(&Key{ID: ID{Claim: uint64(n)}, Owner: c.greedy(n)}) }
+		restart()
+		n := byte(1)
+		for saveGreedily(n) == nil {
+			n++
+		}
+		restart()
+		if err := saveGreedily(n); status.Code(err) != codes.FailedPrecondition || n < 20 {
+			t.Errorf("%s: got the error %v for save %d after a restart, want a refusal after 20 or more", name, err, n)
+		}
+		if err := save(&c.other); err != nil {
+			t.Errorf("%s has blocked the save of another: %v", name, err)
+		}
+	}
+}
+
+func TestWeekFollowsTheStoresClock(t *testing.T) {
+	c := newCluster(t)
+	s := c.stores[0]
+	c.now = c.now.Add(30 * 24 * time.Hour)
+	check(t, s.Write(key, &cretov1.WriteRunWorkRequest{Sequence: 1, Data: work(savedwork.PartSize)}))
+	s.removeExpired()
+	check(t, s.Write(key, &cretov1.WriteRunWorkRequest{Sequence: 1, Part: 1, Data: work(1), Last: true}))
+	c.now = c.now.Add(Retention - time.Hour)
+	if len(s.removeExpired()) != 1 {
+		t.Error("the save was deleted within its week")
+	}
+	c.now = c.now.Add(2 * time.Hour)
+	if len(s.removeExpired()) != 0 {
+		t.Error("the save outlasts its week")
+	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/creto-systems/creto/nhi/canon"
 	"github.com/creto-systems/creto/nhi/registry"
 	approval "github.com/creto-systems/creto/oversight/kind"
+	"github.com/creto-systems/creto/sandbox"
 	sandboxkind "github.com/creto-systems/creto/sandbox/kind"
 )
 
@@ -77,6 +78,27 @@ func TestRunIsCountedHoweverItEnds(t *testing.T) {
 				t.Errorf("got %+v, want one leaf with two requests and both tokens", ends)
 			}
 		})
+	}
+}
+
+func TestSamplesRenewAnEndingRunWhileItSaves(t *testing.T) {
+	// The lease is a minute, and a sample comes every ten seconds.
+	for active, want := range map[uint32]time.Duration{level.V8: time.Minute, level.FinalSaves: 3 * time.Minute} {
+		s := newSessionShopAt(t, active)
+		claim := s.bind(s.createWithToken(sandboxkind.RunSecret))
+		s.admin(sandboxkind.Kill, &sandboxkind.KillBody{Claim: claim})
+		var got time.Duration
+		for killed := s.Now; time.Duration(s.Now-killed) < want-15*time.Second; {
+			s.use(claim, sandboxkind.Counters{}, "")
+			s.Tick()
+			s.WithView(s.Tenant, func(v ledger.View) {
+				run, _ := sandbox.Get(v, claim)
+				got = time.Duration(run.Deadline - killed).Round(10 * time.Second)
+			})
+		}
+		if got != want || len(s.runEnds()) > 0 {
+			t.Errorf("level %d: got a lease until %v after the kill and the ends %v, want an open run until %v", active, got, s.runEnds(), want)
+		}
 	}
 }
 

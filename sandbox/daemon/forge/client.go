@@ -88,22 +88,31 @@ func (c *Client) send(ctx context.Context, method, url string, fields map[string
 	return retry(ctx, func() error { return c.sendOnce(ctx, method, url, fields, result) })
 }
 
+// newRequest returns an authenticated request, and its token.
+func (c *Client) newRequest(ctx context.Context, method, url string, body []byte) (*http.Request, []byte, error) {
+	req, err := http.NewRequestWithContext(ctx, method, url, bytes.NewReader(body))
+	if err != nil {
+		return nil, nil, err
+	}
+	token, err := c.token(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	req.Header.Set("Authorization", "Bearer "+string(token))
+	req.Header.Set("User-Agent", "creto")
+	return req, token, nil
+}
+
 func (c *Client) sendOnce(ctx context.Context, method, url string, fields map[string]any, result any) error {
 	var body []byte
 	if fields != nil {
 		body, _ = json.Marshal(fields) // strings and booleans
 	}
-	req, err := http.NewRequestWithContext(ctx, method, url, bytes.NewReader(body))
+	req, token, err := c.newRequest(ctx, method, url, body)
 	if err != nil {
 		return err
 	}
-	token, err := c.token(ctx)
-	if err != nil {
-		return err
-	}
-	req.Header.Set("Authorization", "Bearer "+string(token))
 	req.Header.Set("Content-Type", "application/json")
-	req.Header.Set("User-Agent", "creto")
 	resp, err := c.http.Do(req)
 	if _, untrusted := errors.AsType[*tls.CertificateVerificationError](err); untrusted {
 		return err

@@ -49,6 +49,10 @@ func (c *Client) Repository(ctx context.Context) (*Repository, error) {
 		r.DefaultBranch = ""
 	}
 	r.ReadOnly = c.kind == Gitea && r.Permissions.Push != nil && !*r.Permissions.Push
+	if err == nil && c.kind == Gitea && r.IsPrivate() {
+		r.Visibility = "" // Private alone decides
+		r.Private, err = c.isClosedOnGitea(ctx)
+	}
 	return r, err
 }
 

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/http/cookiejar"
 	"net/http/httptest"
 	"net/http/httputil"
 	"net/url"
@@ -157,6 +158,38 @@ func (s *Server) AddToken(login string, scopes ...string) string {
 	var token struct{ SHA1 string }
 	s.Call(login, "POST /users/"+login+"/tokens", map[string]any{"name": rand.Text(), "scopes": scopes}, &token)
 	return token.SHA1
+}
+
+// SetCodeAccess gives a repository's code the Public Access "not-set", "anonymous-read" or
+// "everyone-read". The API cannot, so the admin signs in.
+func (s *Server) SetCodeAccess(repository, access string) {
+	s.t.Helper()
+	jar, err := cookiejar.New(nil)
+	expect.NoError(s.t, err)
+	post := func(page string, form url.Values) {
+		for _, cookie := range jar.Cookies(s.URL) {
+			if cookie.Name == "_csrf" {
+				form.Set("_csrf", cookie.Value)
+			}
+		}
+		resp, err := (&http.Client{Jar: plainJar{jar}}).PostForm(s.URL.String()+page, form)
+		expect.NoError(s.t, err)
+		if resp.Body.Close(); resp.StatusCode != http.StatusOK {
+			s.t.Fatalf("POST %s: %s", page, resp.Status)
+		}
+	}
+	post("/user/login", url.Values{"user_name": {Admin}, "password": {Password}})
+	post("/"+repository+"/settings/public_access", url.Values{"repo-unit-access-1": {access}})
+}
+
+// A plainJar keeps Gitea's secure cookies for a URL without TLS.
+type plainJar struct{ http.CookieJar }
+
+func (j plainJar) SetCookies(u *url.URL, cookies []*http.Cookie) {
+	for _, cookie := range cookies {
+		cookie.Secure = false
+	}
+	j.CookieJar.SetCookies(u, cookies)
 }
 
 // Shell runs a script in a new directory, where git reaches https://Name as the admin.
