@@ -34,6 +34,7 @@ var ruleUpdates = []ruleUpdate{
 	}},
 	{"destructive-git", "", []string{" changes or bypasses branch protection,", ""}},
 	{"publishing", "", []string{", or makes code public", ""}},
+	{pushRule, "", []string{", or it may publish a credential or other private data", ""}},
 }
 
 func (u ruleUpdate) released(current rule) rule {
@@ -76,7 +77,10 @@ func (s *sharing) updateRules(soft string) string {
 		if i < 0 || u.effect != "" && strings.Contains(list[i].formatted, u.effect) {
 			continue
 		}
-		current := starter[starter.index(u.id)].asking(Chain).restricted(callerteam.EnforceCondition)
+		current := starter[starter.index(u.id)].asking(Chain)
+		if u.id != pushRule { // which applies whatever the team's supervision is
+			current = current.restricted(callerteam.EnforceCondition)
+		}
 		if !strings.Contains(list[i].formatted, runGroup) {
 			current = current.withoutRuns()
 		}

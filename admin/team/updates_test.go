@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/creto-systems/creto/nhi/authz"
+	"github.com/creto-systems/creto/nhi/callerteam"
 	"github.com/creto-systems/creto/oversight/policy"
 )
 
@@ -27,7 +28,7 @@ func TestOnlyUneditedRulesAreUpdated(t *testing.T) {
 	soft := strings.Replace(first.adaptToRuns(published.Soft, false), `"go vet",`, `"go vet", "bazel test",`, 1)
 	s := new(sharing)
 	updated := s.updateRules(soft)
-	if want := []string{"infrastructure-and-data", "local-loss", "destructive-git", "publishing"}; !slices.Equal(s.updated, want) {
+	if want := []string{"infrastructure-and-data", "local-loss", "destructive-git", "publishing", pushRule}; !slices.Equal(s.updated, want) {
 		t.Errorf("got updates of %q, want %q", s.updated, want)
 	}
 	if len(s.kept) != 1 || !strings.Contains(s.kept[0], "unlisted-command was edited") || !strings.Contains(updated, `"bazel test"`) {
@@ -51,8 +52,8 @@ func TestUpdateChangesTheReasonsOfUneditedRules(t *testing.T) {
 		soft string
 		want []string
 	}{
-		{released, []string{"destructive-git", "publishing"}},
-		{edited(t, released, `"git-delete-remote", `, ""), []string{"publishing"}},
+		{released, []string{"destructive-git", "publishing", pushRule}},
+		{edited(t, released, `"git-delete-remote", `, ""), []string{"publishing", pushRule}},
 	} {
 		s := new(sharing)
 		updated := s.updateRules(c.soft)
@@ -66,5 +67,15 @@ func TestUpdateChangesTheReasonsOfUneditedRules(t *testing.T) {
 		if again.updateRules(updated) != updated || len(again.updated)+len(again.kept) > 0 {
 			t.Errorf("a second run updated %q, with the notes %q", again.updated, again.kept)
 		}
+	}
+}
+
+func TestUpdateExplainsWhyAPushWithACredentialWaits(t *testing.T) {
+	published, first := mustShare(t, &policy.Source{Hard: authz.DefaultHard})
+	s := new(sharing)
+	list := splitRules(s.updateRules(first.adaptToRuns(published.Soft, true)))
+	got := list[list.index(pushRule)].text
+	if !slices.Contains(s.updated, pushRule) || !strings.Contains(got, "may publish a credential") || strings.Contains(got, callerteam.EnforceCondition) {
+		t.Errorf("got updates of %q and the rule\n%s\nwant the new reason for every team", s.updated, got)
 	}
 }

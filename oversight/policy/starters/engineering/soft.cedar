@@ -56,7 +56,7 @@ unless { context has parsed && !context.parsed.effects.contains("exceeds-limit")
 // own_branches means that the push changes only branches below agent/ that the run has created.
 @id("run-push")
 @oversight("tools")
-@reason("It changes a tag, or a branch other than the run's own below agent/.")
+@reason("It changes a tag, or a branch other than the run's own below agent/, or it may publish a credential or other private data.")
 forbid (principal in Group::"supervision/sandbox", action == Action::"git.push", resource)
 unless { context has own_branches && context.own_branches };
 
