@@ -143,6 +143,16 @@ func (e *findRunsTest) startRuns() {
 	must(e.plain.ask(runAction(kind.ActionPush, pushOf(e.plain.id, "agent/unreported", "0", "1"))))
 
 	e.failAttempts(1)
+	e.failWithoutGateway()
+}
+
+// failWithoutGateway has the node refuse a run of ada's agent, which no list must show.
+func (e *findRunsTest) failWithoutGateway() {
+	attempt := &kind.CreateBody{Template: e.template.Name, Timeout: 1e9, Wait: 60e9, Network: kind.NetworkPolicy, Secrets: []string{kind.RunSecret}}
+	batch := e.tenant.me.NewBatch()
+	e.check(batch.Add(kind.Create, must(attempt.Encode())))
+	run := &playedRun{runNode: e.runNode, id: must(batch.Send(e.t.Context()))[0].Index, by: e.tenant.me}
+	run.commit(kind.Sample, &kind.SampleBody{Claim: run.id, End: kind.EndStartFailed, Message: runspec.NoGateway})
 }
 
 // failAttempts makes ada's agent wait in vain for runs of a template that no node serves.

@@ -9,7 +9,7 @@ import (
 	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/ledger/refusal"
 	"github.com/creto-systems/creto/sandbox/kind"
-	"github.com/creto-systems/creto/sandbox/run"
+	"github.com/creto-systems/creto/sandbox/runspec"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
 
@@ -50,7 +50,7 @@ var reasonHints = map[creto.SandboxReason]string{
 var startHints = []struct{ message, hint string }{
 	{kind.ActionSecret, "a policy must permit secret.use on the secret for this agent; ask an administrator or approver, who can run `creto policy explain`"},
 	{"the node has no secret", "check the name in --secret"},
-	{run.NoGateway, "start a development cluster with `creto dev --sandbox --upstream URL --prices FILE`"},
+	{runspec.NoGateway, "start a development cluster with `creto dev --sandbox --upstream URL --prices FILE`"},
 }
 
 // hintFor returns the hint for e, which err wraps.

@@ -6,9 +6,10 @@ import (
 
 	"github.com/creto-systems/creto/sandbox/daemon/secrets"
 	"github.com/creto-systems/creto/sandbox/kind"
+	"github.com/creto-systems/creto/sandbox/runspec"
 )
 
-var errNoInference = errors.New("the node has no inference gateway; an operator can set egress.inference_url")
+var errNoInference = errors.New(runspec.NoGateway + "; an operator can set egress.inference_url")
 
 // inferenceLease returns the built-in secret whose value is a token of the sandbox's own agent.
 func (s *Session) inferenceLease() (*lease, error) {

@@ -9,9 +9,6 @@ import (
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
-// NoGateway is in the error of a node that cannot serve model calls.
-const NoGateway = "the node has no inference gateway"
-
 // Failures of a run.
 var (
 	ErrStopped     = errors.New("somebody has stopped the run")

@@ -211,10 +211,10 @@ func (r *run) queue(ctx context.Context) (*creto.Sandbox, error) {
 // create starts the sandbox. A program other than Claude Code also runs on a node without a gateway.
 func (r *run) create(ctx context.Context) (*creto.Sandbox, error) {
 	s, err := r.Caller.Create(ctx, r.Options)
-	if !errors.Is(err, creto.ErrStartFailed) || !strings.Contains(err.Error(), NoGateway) || r.Options.HookClient != "" {
+	if !errors.Is(err, creto.ErrStartFailed) || !strings.Contains(err.Error(), runspec.NoGateway) || r.Options.HookClient != "" {
 		return s, err
 	}
-	r.infof("warning: %s, so this run cannot call models", NoGateway)
+	r.infof("warning: %s, so this run cannot call models", runspec.NoGateway)
 	r.Options.Secrets = slices.DeleteFunc(r.Options.Secrets, func(name string) bool { return name == kind.InferenceSecret })
 	return r.Caller.Create(ctx, r.Options)
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"strconv"
+	"strings"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -16,6 +17,7 @@ import (
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	"github.com/creto-systems/creto/sandbox"
 	"github.com/creto-systems/creto/sandbox/kind"
+	"github.com/creto-systems/creto/sandbox/runspec"
 	"github.com/creto-systems/creto/sandbox/workstore"
 )
 
@@ -70,7 +72,7 @@ func (r *reader) list(resp *cretov1.ListRunsResponse, filter Filter, from uint64
 		page, next, more := sandbox.List(r.View, 0, from, batch)
 		for _, run := range page {
 			switch {
-			case !isRun(run) || !r.All && !r.owns(run):
+			case !isRun(run) || !r.All && !r.owns(run), lackedGateway(run):
 			case run.Session.End == kind.EndNoCapacity && run.Session.Receipt == 0:
 				resp.OmittedAttempts++
 			case !filter.admitsState(stateOf(run)):
@@ -96,6 +98,12 @@ func (r *reader) list(resp *cretov1.ListRunsResponse, filter Filter, from uint64
 	resp.NextCursor = strconv.FormatUint(from, 10)
 	resp.SearchLimited = len(resp.Runs) < size
 	return nil
+}
+
+// lackedGateway reports whether a node has refused to start a run, because it cannot serve model calls.
+// The command then starts the run without them, or says why it cannot.
+func lackedGateway(run *sandbox.Info) bool {
+	return run.Session.End == kind.EndStartFailed && run.Session.Receipt == 0 && strings.Contains(run.Reason, runspec.NoGateway)
 }
 
 // GetRun returns a run to those who can list it, and to the people whom one of its requests asks.

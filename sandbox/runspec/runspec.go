@@ -35,6 +35,9 @@ func (c Command) Repository() string {
 	return c.Argv[3]
 }
 
+// NoGateway is in the error of a node that cannot serve model calls.
+const NoGateway = "the node has no inference gateway"
+
 // Push is the erasable arguments of a git.push action.
 type Push struct {
 	Sandbox    uint64   `json:"sandbox"`
