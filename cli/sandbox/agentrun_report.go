@@ -95,19 +95,19 @@ func (r *agentRun) explainGone(gone *run.GoneError) error {
 // record is nil if its end is unknown.
 func (r *agentRun) reportWork(record *cretov1.Run, id uint64) error {
 	work := record.GetSavedWork()
-	const fetch = "its owner or starter can get it with: creto sandbox fetch %d"
+	fetch := "its owner or starter can get it with: " + fetchCommand(id, r.env.Settings.Agent)
 	switch until := time.Unix(0, work.GetExpiresNs()).Local().Format(time.DateOnly); {
 	case !r.outcome.ProgramStarted:
 		return nil
 	case record == nil:
-		r.env.Infof("creto: the node saves any work that is not pushed; "+fetch, id)
+		r.env.Infof("creto: the node saves any work that is not pushed; %s", fetch)
 	case work.GetFinal() && !work.GetIncomplete():
-		r.env.Infof("creto: work that is not pushed is saved until %s; "+fetch, until, id)
+		r.env.Infof("creto: work that is not pushed is saved until %s; %s", until, fetch)
 	case work.GetFinal():
-		r.env.Infof("warning: only a part of the work that is not pushed is saved, until %s; "+fetch, until, id)
+		r.env.Infof("warning: only a part of the work that is not pushed is saved, until %s; %s", until, fetch)
 	case work != nil:
 		at := time.Unix(0, work.GetSavedNs()).Local().Format("15:04:05 MST")
-		r.env.Infof("warning: the work up to %s is saved until %s; "+fetch, at, until, id)
+		r.env.Infof("warning: the work up to %s is saved until %s; %s", at, until, fetch)
 	}
 	if strings.Contains(r.outcome.Sandbox.GetReason(), runspec.Unsaved) && !r.outcome.Downloaded {
 		return &exit.Failure{Code: exit.Undelivered, Err: errors.New(runspec.Unsaved), Hints: []string{"the log of its sandbox node has the cause"}}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/creto-systems/creto/access/agents"
 	"github.com/creto-systems/creto/cli/cmdenv"
 	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/internal/shellword"
@@ -51,6 +52,16 @@ CI job can fetch them. DIR must be new or empty. The default is a new directory 
 			return asAgent(c.Context(), env, func(a *agentClient) error { return fetchWork(c.Context(), a, id, dir) })
 		},
 	}
+}
+
+// fetchCommand returns the command that fetches a run's work with the token that started it. agent is
+// that of --agent, or nil.
+func fetchCommand(id uint64, agent *agents.Profile) string {
+	command := fmt.Sprint("creto sandbox fetch ", id)
+	if agent != nil {
+		command += " --agent " + shellword.Quote(agent.Name)
+	}
+	return command
 }
 
 func fetchWork(ctx context.Context, a *agentClient, id uint64, dir string) (err error) {
@@ -123,17 +134,18 @@ func describeWork(w io.Writer, dir string, m savedwork.Manifest, id uint64) {
 		if b.File != savedwork.MainBundle {
 			clone = "the repository that was in " + oneLine(b.Repository)
 		}
-		fmt.Fprintf(w, "To get %s, run this in %s:\n  git fetch %s '%s:refs/remotes/%s*'\n",
-			firstNames(remote, b.Refs), clone, quote(b.File), savedwork.Refspec, remote)
+		fmt.Fprintf(w, "To get %s, run this in %s:\n", firstNames(remote, b.Refs), clone)
+		fmt.Fprintf(w, "  git fetch %s '%s:refs/remotes/%s*'\n", quote(b.File), savedwork.Refspec, remote)
+		if m.LFSObjects > 0 { // the checkout needs them
+			fmt.Fprintf(w, "  cp -R %s \"$(git rev-parse --git-common-dir)\"\n", quote(savedwork.LFSDir))
+		}
+		fmt.Fprintf(w, "  git switch --no-track --create run-%d %s\n", id, oneLine(shellword.Quote(remote+b.Checkout)))
 	}
 	if m.Files > 0 {
 		fmt.Fprintf(w, "The new and changed files are in %s.\n", quote(savedwork.FilesDir))
 	}
 	if len(m.Deleted) > 0 {
 		fmt.Fprintf(w, "The run deleted %s.\n", firstNames("", m.Deleted))
-	}
-	if m.LFSObjects > 0 {
-		fmt.Fprintf(w, "To get their files in Git LFS, also run:\n  cp -R %s \"$(git rev-parse --git-common-dir)\"\n", quote(savedwork.LFSDir))
 	}
 }
 

@@ -80,6 +80,7 @@ func (s *saver) planBundle(ctx context.Context, r *repository) error {
 		return nil
 	}
 	p := &pack{Bundle: Bundle{File: MainBundle, Repository: r.dir, Refs: slices.Sorted(maps.Keys(r.tips))}, repository: r}
+	p.Checkout = r.checkout(p.Refs)
 	switch {
 	case !r.isMain:
 		p.File, p.excluded = fmt.Sprintf("nested-%d.bundle", len(s.packs)+1), h.boundary()
@@ -93,6 +94,16 @@ func (s *saver) planBundle(ctx context.Context, r *repository) error {
 	}
 	s.packs = append(s.packs, p)
 	return s.planLFS(ctx, r, revisions(r.tips, h.boundary()))
+}
+
+// checkout returns the ref with the files of the working directory. If the host has those, it returns
+// the first ref, which is a branch if there is any.
+func (r *repository) checkout(refs []string) string {
+	if slices.Contains(refs, "uncommitted") {
+		return "uncommitted"
+	}
+	isHead := func(name string) bool { return r.tips[name] == r.head }
+	return refs[max(slices.IndexFunc(refs, isHead), 0)]
 }
 
 // revisions lists what some tips have, apart from the history of some commits.

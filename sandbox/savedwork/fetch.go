@@ -47,6 +47,7 @@ type Bundle struct {
 	File       string   `json:"file"`
 	Repository string   `json:"repository"` // the directory in the sandbox
 	Refs       []string `json:"refs"`       // without their prefix
+	Checkout   string   `json:"checkout"`   // the one of Refs from which to continue
 }
 
 // Parts yields the parts of a run's latest save. It ends after an error.

@@ -20,6 +20,7 @@ type repository struct {
 	gitDir   string
 	env      map[string]string // makes git write new objects to a temporary directory
 	tips     map[string]string // objects, by their name in the bundle
+	head     string            // the commit that is checked out, or ""
 	linked   string            // the commit to which the outer repository refers, or ""
 	isMain   bool
 	isGitDir bool // it has no checkout
@@ -106,6 +107,9 @@ func (s *saver) snapshot(ctx context.Context, r *repository, dir, suffix string)
 				staged = append(staged, fmt.Sprintf("%s %s\t%s", parts[4], parts[7], parts[n])) // its mode and ID there
 			}
 		}
+	}
+	if dir == r.dir {
+		r.head = head
 	}
 	if err == nil {
 		var hidden []string

@@ -131,7 +131,7 @@ func (s *saver) digest() (d digest) {
 	h := sha256.New()
 	fmt.Fprintln(h, s.Manifest, s.downloads, s.archived)
 	for _, p := range s.packs {
-		fmt.Fprintln(h, p.tips, p.excluded)
+		fmt.Fprintln(h, p.tips, p.excluded, p.Checkout)
 	}
 	if s.uncertain {
 		fmt.Fprintln(h, rand.Text())

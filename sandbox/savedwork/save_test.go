@@ -91,6 +91,20 @@ func TestSaveLeavesTheRepositoryAlone(t *testing.T) {
 	r.want("git -C host ls-tree --name-only run/uncommitted out.log", "")
 }
 
+func TestCheckoutIsWhereTheRunLeftOff(t *testing.T) {
+	r := start(t, clone)
+	for _, step := range [][2]string{
+		{"git checkout -qb a; git commit -qm A --allow-empty; git checkout -qb b main; git commit -qm B --allow-empty", "branches/b"},
+		{"git checkout -q main", "branches/a"},
+		{"echo new >status", "uncommitted"},
+	} {
+		r.sh("cd work; " + step[0])
+		if got := r.save().Bundles[0].Checkout; got != step[1] {
+			t.Errorf("after %q: got %q, want %q", step[0], got, step[1])
+		}
+	}
+}
+
 func TestChangesThatTheFilesOrTheStatusHide(t *testing.T) {
 	r := start(t, clone)
 	r.sh("cd work; git update-index --assume-unchanged status; git update-index --skip-worktree .gitignore")

@@ -33,8 +33,7 @@ func (s *shop) restore(t *testing.T, owner *shell, id, script string) string {
 	for _, command := range regexp.MustCompile(`(?m)^  (.*)`).FindAllStringSubmatch(owner.creto(t, "sandbox", "fetch", id), -1) {
 		steps = append(steps, command[1])
 	}
-	const newest = "git checkout -q $(git for-each-ref --format='%(refname)' 'refs/remotes/run-*/branches/**' 'refs/remotes/run-*/uncommitted' | tail -1)"
-	return s.Shell(strings.Join(append(steps, newest, script), "\n"))
+	return s.Shell(strings.Join(append(steps, script), "\n"))
 }
 
 func (s *shop) wantWork(t *testing.T, owner *shell, id string) {
