@@ -113,7 +113,7 @@ func TestRunInPublicRepository(t *testing.T) {
 	const key = "x7Kq2mV9bT4nR8wL1cY6dF3hJ5sA0pZeUgNo"
 	mails := len(c.mail.Mails())
 	waiting := startRun(t, ada.shell, claude("Add the key", "-e", "KEY="+key))
-	request := c.awaitRequest(t, mails, "may publish a credential", waiting.ended)
+	request := c.awaitRequest(t, mails, "This push may publish a credential", waiting.ended)
 	s.wantBranches(t, "main", pull.Head.Ref)
 	page := ben.decide(t, request, "deny")
 	wantText(t, page, "has a credential in", "config")
@@ -125,7 +125,7 @@ func TestRunInPublicRepository(t *testing.T) {
 	t.Log("So does a copy of an uploaded file.")
 	mails = len(c.mail.Mails())
 	waiting = startRun(t, ada.with("PATH=/usr/bin:/bin"), claude("Rename the plan", "--upload", job.path("upload")))
-	wantText(t, ben.decide(t, c.awaitRequest(t, mails, "may publish a credential", waiting.ended), "deny"), "has a copy of an uploaded file")
+	wantText(t, ben.decide(t, c.awaitRequest(t, mails, "This push may publish a credential", waiting.ended), "deny"), "has a copy of an uploaded file")
 	wantText(t, (<-waiting.ended).String(), "(exit code 8)")
 	wantNone(t, "the repository", s.published(t), secrets...)
 
@@ -133,7 +133,7 @@ func TestRunInPublicRepository(t *testing.T) {
 	s.Call(gitea.Admin, "PATCH /repos/acme/lib", object{"private": true}, nil)
 	mails = len(c.mail.Mails())
 	waiting = startRun(t, ada.shell, claude("Sign nothing", "--public-answer"))
-	request = c.awaitRequest(t, mails, "may publish a credential", waiting.ended)
+	request = c.awaitRequest(t, mails, "This push may publish a credential", waiting.ended)
 	s.wantBranches(t, "main", pull.Head.Ref)
 	wantText(t, ben.decide(t, request, "approve"), "acme/lib", "fewer people can read")
 	wantText(t, (<-waiting.ended).String(), "(exit code 0)", `not pushed: the new files "notes"`)
