@@ -35,6 +35,8 @@ type agentRun struct {
 	evidence string
 	public   *publicLog // nil unless outsiders can read the command's output
 
+	isLogPrivate bool // by --private-log
+
 	outcome *run.Result
 	result  *resultView // the program's, with -o json
 	failure error       // the first one, which sets the exit code

@@ -34,7 +34,7 @@ const runDir = guest.Home + "/work"
 
 // Flags of "creto run" that apply only with --sandbox, and only without it.
 var (
-	sandboxedRunFlags = append([]string{"repo", "secret", "upload", "download", "evidence", "env", "workdir", "tty", "budget"}, taskFlags...)
+	sandboxedRunFlags = append([]string{"repo", "secret", "upload", "download", "evidence", "private-log", "env", "workdir", "tty", "budget"}, taskFlags...)
 	localRunFlags     = []string{"platform", "inference-url", "approval-wait", "hook", "own-login"}
 )
 
@@ -62,6 +62,7 @@ The run ends with the program, at an interrupt, or after --timeout, whose defaul
 	f.StringVar(&r.Upload, "upload", "", "copy this directory's contents into the working directory, except what git ignores")
 	f.StringVar(&r.Download, "download", "", "copy the working directory to this new or empty directory at the end")
 	f.StringVar(&r.evidence, "evidence", "", "write the run's evidence to this new file")
+	f.BoolVar(&r.isLogPrivate, "private-log", false, "print the output in a CI job, whose log only your company reads (GitHub and GitLab say that themselves)")
 	f.StringArrayVarP(&command.env, "env", "e", nil, "environment variable, as NAME=VALUE; repeatable")
 	f.StringVarP(&command.dir, "workdir", "w", runDir, "working directory")
 	f.BoolVarP(&command.tty, "tty", "t", false, "use a terminal (default: if standard input and output are terminals)")
@@ -83,7 +84,7 @@ The run ends with the program, at an interrupt, or after --timeout, whose defaul
 			return err
 		}
 		return asAgent(c.Context(), env, func(a *agentClient) error {
-			if hasPublicLog(env.Getenv) {
+			if hasPublicLog(env.Getenv, r.isLogPrivate) {
 				return r.runInPublic(c.Context(), a)
 			}
 			return r.run(c.Context(), a)
@@ -105,9 +106,9 @@ func (r *agentRun) parse(c *cobra.Command, o commandOptions, args []string) (err
 	if err := numeral.Check(r.Options.Budget); err != nil {
 		return exit.UsageError(fmt.Errorf("--budget %w", err))
 	}
-	if r.evidence != "" && hasPublicLog(env.Getenv) {
-		return exit.UsageError(errors.New("--evidence is refused in a job of a public or internal repository, whose readers can download its artifacts"),
-			"leave it out; the workload's owner downloads the evidence from the run's page")
+	if r.evidence != "" && hasPublicLog(env.Getenv, r.isLogPrivate) {
+		return exit.UsageError(errors.New("--evidence is refused in a job whose artifacts outsiders may download"),
+			"leave it out; the workload's owner downloads the evidence from the run's page", privateLogHint)
 	}
 	if !path.IsAbs(o.dir) {
 		return exit.UsageError(fmt.Errorf("--workdir %q must be an absolute path in the sandbox", o.dir))

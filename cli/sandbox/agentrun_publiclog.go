@@ -16,22 +16,25 @@ import (
 // maxEvent is above GitHub's limit for the payload of an event.
 const maxEvent = 32 << 20
 
-// hasPublicLog reports whether the command runs in a job of GitHub, Gitea or GitLab whose repository is
-// not known to be private. Those hosts show a job's log and artifacts to the repository's readers.
-func hasPublicLog(getenv func(string) string) bool {
-	if getenv("GITLAB_CI") == "true" {
+// hasPublicLog reports whether the command runs in a CI job whose log and artifacts outsiders may read.
+// GitHub and GitLab show them to the repository's readers. No other system says who reads them, so the
+// user does, with saidPrivate.
+func hasPublicLog(getenv func(string) string, saidPrivate bool) bool {
+	switch {
+	case getenv("GITLAB_CI") == "true":
 		return getenv("CI_PROJECT_VISIBILITY") != "private"
+	case getenv("GITEA_ACTIONS") == "true": // it sets GitHub's variables too
+		return !saidPrivate
+	case getenv("GITHUB_ACTIONS") == "true":
+		var event struct{ Repository *forge.Repository }
+		text, err := boundedfile.Read(getenv("GITHUB_EVENT_PATH"), maxEvent)
+		return err != nil || json.Unmarshal(text, &event) != nil || !event.Repository.IsPrivate()
 	}
-	if getenv("GITEA_ACTIONS") == "true" { // no job is told whether its private repository has public access
-		return true
-	}
-	if getenv("GITHUB_ACTIONS") != "true" {
-		return false
-	}
-	var event struct{ Repository *forge.Repository }
-	text, err := boundedfile.Read(getenv("GITHUB_EVENT_PATH"), maxEvent)
-	return err != nil || json.Unmarshal(text, &event) != nil || !event.Repository.IsPrivate()
+	isJob := getenv("CI") != "" || getenv("TF_BUILD") != ""
+	return isJob && !saidPrivate
 }
+
+const privateLogHint = "outside GitHub and GitLab, pass --private-log if only your company reads this job's log"
 
 // A publicLog is an output that gets only a run's ID, branch, pull request and exit code.
 type publicLog struct {
@@ -44,7 +47,8 @@ func (r *agentRun) started(id uint64) {
 	if r.public != nil {
 		r.public.run = id
 		r.public.Infof("creto: run %d", id)
-		r.public.Infof("creto: this job's repository is not private, so its log gets no output or details; see the run's page")
+		r.public.Infof("creto: outsiders may read this job's log, so it gets no output or details; see the run's page")
+		r.public.Infof("creto: %s", privateLogHint)
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -25,6 +26,7 @@ func TestLogIsPublicUnlessTheJobsRepositoryIsPrivate(t *testing.T) {
 		env  map[string]string
 		want bool
 	}{
+		"another system":    {map[string]string{"CI": "true"}, true},
 		"no job":            {nil, false},
 		"private":           {github(`{"repository": {"private": true, "visibility": "private"}}`), false},
 		"private on Gitea":  {gitea, true},
@@ -35,8 +37,13 @@ func TestLogIsPublicUnlessTheJobsRepositoryIsPrivate(t *testing.T) {
 		"private on GitLab": {map[string]string{"GITLAB_CI": "true", "CI_PROJECT_VISIBILITY": "private"}, false},
 		"other on GitLab":   {map[string]string{"GITLAB_CI": "true", "CI_PROJECT_VISIBILITY": "internal"}, true},
 	} {
-		if got := hasPublicLog(func(name string) string { return c.env[name] }); got != c.want {
+		getenv := func(name string) string { return c.env[name] }
+		if got := hasPublicLog(getenv, false); got != c.want {
 			t.Errorf("%s: got %t, want %t", name, got, c.want)
+		}
+		hostKnows := !slices.Contains([]string{"private on Gitea", "another system"}, name)
+		if got := hasPublicLog(getenv, true); got != (c.want && hostKnows) {
+			t.Errorf("%s with --private-log: got %t", name, got)
 		}
 	}
 }

@@ -298,6 +298,7 @@ func (r *runner) runPattern(b batch) string {
 func (r *runner) testEnv(laneName string) []string {
 	env := []string{
 		lane.Env + "=" + laneName,
+		"CI=", // in a CI job, creto run prints no output
 		"GORACE=atexit_sleep_ms=0 " + os.Getenv("GORACE"), // the default is a second
 		"GOGC=400", // a short command otherwise spends a fifth of its time collecting garbage
 		// Compile each Python module once, outside the source tree.
