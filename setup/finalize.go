@@ -61,6 +61,9 @@ func (s upgrade) finalize(ctx context.Context) (bool, error) {
 	}
 	s.Log("Every host supports feature level %d, and the cluster is at level %d. Finalizing turns on the new features.", target, active)
 	s.Log("It cannot be undone: the previous version can then no longer run a node, or restore a later backup.")
+	if active < level.AmountUnits && target >= level.AmountUnits {
+		s.Log("Upgrade your programs first: the nodes then refuse costs and scaled amounts without a unit, which the SDKs of 0.8 send.")
+	}
 	if s.Finalize {
 		if err := s.confirmLevel(target); err != nil {
 			return false, err
