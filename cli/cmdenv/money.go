@@ -50,6 +50,14 @@ func (env *Env) meter(name string) limits.Meter {
 	return limits.Meter{Name: name, Definition: env.meters(name)}
 }
 
+// Meters is a limits.Catalog. It has the standard meter if a definition cannot be read.
+func (env *Env) Meters(name string) (limits.Meter, error) {
+	if m := env.meter(name); m.Definition != nil {
+		return m, nil
+	}
+	return limits.StandardMeters(name)
+}
+
 // Currency returns the currency of a standard money meter. It returns "" for any other meter, and
 // if the definition cannot be read.
 func (env *Env) Currency(meter string) string {

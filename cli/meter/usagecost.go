@@ -378,6 +378,8 @@ func showSpent(env *cmdenv.Env, v spentView, groupBy []string) error {
 		p := &v.Products[i]
 		if amount, ok := p.reported(); ok {
 			p.Units = amount
+		} else if n, err := strconv.ParseUint(p.Units, 10, 64); err == nil && p.Charge == "" && env.HasUnit(p.Meter) {
+			p.Units = env.Quantity(p.Meter, n) // a charge's units are those of its price
 		}
 		if p.SalesOnly {
 			p.Charge, p.Amount = "(selling price only)", "-"

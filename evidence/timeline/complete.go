@@ -15,6 +15,7 @@ import (
 	"github.com/creto-systems/creto/access/names"
 	"github.com/creto-systems/creto/evidence/container"
 	meter "github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/meter/limits"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/oversight/display"
 	oversight "github.com/creto-systems/creto/oversight/kind"
@@ -249,6 +250,7 @@ func (r *Reader) summarize(ctx context.Context, a *action, limit int) error {
 	a.withheld, a.omitted = "", 0
 	err := r.loadArguments(ctx, a, limit)
 	in, _ := a.displayed()
+	in.Scaled = limits.TenantMeters(ctx, r.Conn, r.Tenant).Scaled
 	a.summary, a.arguments, a.rules, a.memory = new(display.Summarize(in)), nil, nil, nil
 	return err
 }

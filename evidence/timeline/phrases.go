@@ -128,6 +128,9 @@ func (e *event) format(body object, path, format string) Sentence {
 			return Sentence{words(money.Format(n, currency))}
 		}
 		if kinds.IsPlainWord(name) {
+			if scaled, ok := e.meters.Scaled(name, n); ok {
+				return Sentence{metered(scaled)}
+			}
 			return Sentence{words(grouped(n) + " "), metered(name)}
 		}
 		return Sentence{words(grouped(n) + " "), value(name)}

@@ -81,6 +81,11 @@ func (l *fakeLog) Invoke(_ context.Context, method string, req, reply any, _ ...
 	switch res := reply.(type) {
 	case *cretov1.ListEventsResponse:
 		return l.list(req.(*cretov1.ListEventsRequest), res)
+	case *cretov1.GetMeterResponse:
+		if req.(*cretov1.GetMeterRequest).GetName() != "stored" {
+			return status.Error(codes.NotFound, "no such meter")
+		}
+		res.Meter = &cretov1.Meter{Unit: "GB", Scale: 2}
 	case *cretov1.ListCallsResponse:
 		res.Calls = l.open
 	case *cretov1.GetApprovalResponse:
@@ -400,4 +405,20 @@ func FuzzDescribe(f *testing.F) {
 			Fields(view)
 		}
 	})
+}
+
+func TestScaledAmountsAreInTheirUnit(t *testing.T) {
+	l := newLog(t)
+	used := []verify.Quantity{{Meter: "stored", N: 250}, {Meter: "tickets", N: 1200}}
+	l.add(bot, meter.Usage, verify.OutcomeAccepted, meter.UsageBody{Quantities: used}, nil, used...)
+	l.add(bot, meter.Reserve, verify.OutcomeAccepted, meter.ReserveBody{Meter: "stored", Want: 50, Min: 50, TTL: 1e9}, nil)
+	rows, err := (&Reader{Conn: l}).Describe(t.Context(), l.views[1:]...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for i, want := range []string{"Used 2.5 GB of stored, 1,200 tickets", "Reserved up to 0.5 GB of stored"} {
+		if got := rows[i].Text.String(); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/creto-systems/creto/meter"
+	"github.com/creto-systems/creto/meter/budgets"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz"
 	"github.com/creto-systems/creto/oversight"
@@ -32,7 +33,7 @@ func (s *State) Totals(a *oversight.Approval) (totals []display.Total) {
 // Displayed returns a request with the names and declarations that its summary needs.
 func (s *State) Displayed(a *oversight.Approval) display.Request {
 	r := display.Request{Agent: s.Name(a.Agent), Operation: a.Action.Operation, Resource: a.Action.Resource, Rules: s.rules(a), Memory: s.memory(a)}
-	r.Parameters = s.Arguments(a.ID, &a.Action)
+	r.Parameters, r.Scaled = s.Arguments(a.ID, &a.Action), budgets.Meters(s.View).Scaled
 	switch r.Operation {
 	case sandboxkind.ActionPush, sandboxkind.ActionPullRequest, sandboxkind.ActionCommand, sandboxkind.ActionTask, sandboxkind.ActionResult:
 		r.InRun = s.RunOf(a.ID) != 0

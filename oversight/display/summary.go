@@ -44,6 +44,8 @@ type Request struct {
 	// InRun means that the ledger accepted the request with a run's token, so a sandbox node wrote
 	// the parameters of a git.* or run.* action.
 	InRun bool
+	// Scaled describes a stored integer of a meter with a scale. It can be nil.
+	Scaled func(meter string, n uint64) (text string, ok bool)
 }
 
 type object = amount.Object
@@ -184,6 +186,11 @@ func (s *Summary) raise(r Request) bool {
 	if currency, ok := money.Currency(p.Meter); ok {
 		noun, by = "budget", money.Format(p.By, currency)
 		s.Notes = append(s.Notes, fmt.Sprintf("by %d is %s, because the ledger counts money in billionths.", p.By, by))
+	} else if r.Scaled != nil {
+		if scaled, ok := r.Scaled(p.Meter, p.By); ok {
+			by = Line(scaled)
+			s.Notes = append(s.Notes, fmt.Sprintf("by %d is %s, because the meter counts fractions of its unit.", p.By, by))
+		}
 	}
 	s.write("raise the " + noun + " of ")
 	s.isolate(s.Resource, escape(s.Resource))

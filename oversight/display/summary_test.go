@@ -41,10 +41,14 @@ func TestSummarize(t *testing.T) {
 		{"tool.Bash", `{"command":"ls -la` + strings.Repeat(`\n`, 120) + `rm -rf /srv/data"}`, nil, nil, `run the command "ls -la\n[119 blank lines]\nrm -rf /srv/data"`, ""},
 		{"tool.Bash", `{"command":"` + strings.Repeat("x", 130) + `"}`, nil, nil, `run the command "` + strings.Repeat("x", 100) + `"… (30 more bytes)`, ""},
 		{"quota.raise", `{"by":50000000000,"meter":"cost_usd","period":"day","reason":"x","seconds":14400}`, nil, nil, `raise the budget of account "ops": +50.00 USD/day for 4 hours`, "billionths"},
+		{"quota.raise", `{"by":3600,"meter":"gpu_seconds","period":"day","reason":"x","seconds":14400}`, nil, nil, `raise the quota of account "ops": +3.6 s of gpu_seconds/day for 4 hours`, "fractions"},
 	} {
 		s := Summarize(Request{
 			Agent: "bot", Operation: c.operation, Resource: "account:x", Account: "ops", OwnAccount: true,
 			Parameters: []byte(c.parameters), Rules: c.rules, Memory: c.memory,
+			Scaled: func(meter string, n uint64) (string, bool) {
+				return "3.6 s of gpu_seconds", meter == "gpu_seconds" && n == 3600
+			},
 		})
 		notes := strings.Join(append(s.Notes, s.Warnings...), " ")
 		if want := "bot wants to " + c.want + "."; s.Sentence() != want || !strings.Contains(notes, c.note) || c.note == "" && notes != "" {

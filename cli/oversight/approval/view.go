@@ -9,6 +9,7 @@ import (
 
 	"github.com/creto-systems/creto/access/names"
 	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/meter/limits"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/oversight/approvalapi"
 	"github.com/creto-systems/creto/oversight/display"
@@ -127,7 +128,7 @@ func approvalOf(p *cretov1.Approval) approvalView {
 }
 
 // summarize describes a request in the console's words.
-func (v approvalView) summarize(label labeler) display.Summary {
+func (v approvalView) summarize(label labeler, meters limits.Catalog) display.Summary {
 	label = label.with(v.Names)
 	r := display.Request{Agent: label(names.Identity, v.Agent), Operation: v.Operation, Resource: v.Resource, Memory: v.Memory, InRun: v.SandboxRun != 0}
 	if !v.ArgumentsErased {
@@ -142,6 +143,7 @@ func (v approvalView) summarize(label labeler) display.Summary {
 	for _, rule := range v.Rules {
 		r.Rules = append(r.Rules, display.Rule(rule))
 	}
+	r.Scaled = meters.Scaled
 	return display.Summarize(r)
 }
 
@@ -153,13 +155,13 @@ type reservationView struct {
 
 // text is approvalText with names, and with amounts in their meters' units.
 func (v approvalView) text(env *cmdenv.Env) string {
-	v.Summary = v.summarize(env.Label)
+	v.Summary = v.summarize(env.Label, env.Meters)
 	v.Reserves = slices.Clone(v.Reserves)
 	for i, r := range v.Reserves {
 		if env.Currency(r.meter) != "" {
 			v.Reserves[i].amount = env.Quantity(r.meter, r.n)
-		} else if env.HasUnit(r.meter) {
-			v.Reserves[i].amount = env.Quantity(r.meter, r.n) + " of " + r.meter
+		} else if scaled, ok := limits.Catalog(env.Meters).Scaled(r.meter, r.n); ok {
+			v.Reserves[i].amount = scaled
 		}
 	}
 	return approvalText(v, env.Label)
