@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"time"
 
 	"github.com/creto-systems/creto/cli/cmdenv"
 	"github.com/creto-systems/creto/cli/exit"
@@ -30,8 +31,8 @@ func hasPublicLog(getenv func(string) string, saidPrivate bool) bool {
 		text, err := boundedfile.Read(getenv("GITHUB_EVENT_PATH"), maxEvent)
 		return err != nil || json.Unmarshal(text, &event) != nil || !event.Repository.IsPrivate()
 	}
-	isJob := getenv("CI") != "" || getenv("TF_BUILD") != ""
-	return isJob && !saidPrivate
+	isCI := getenv("CI") != "" && getenv("CI") != "false" || getenv("TF_BUILD") != ""
+	return isCI && !saidPrivate
 }
 
 const privateLogHint = "outside GitHub and GitLab, pass --private-log if only your company reads this job's log"
@@ -68,6 +69,10 @@ func (r *agentRun) runInPublic(ctx context.Context, a *agentClient) error {
 			env.Infof("creto: %s: %s", line[0], oneLine(line[1]))
 		}
 	}
+	if work := r.outcome.Record.GetSavedWork(); work != nil {
+		env.Infof("creto: work that is not pushed is saved until %s; its owner or starter can get it with: creto sandbox fetch %d",
+			time.Unix(0, work.GetExpiresNs()).UTC().Format(time.DateOnly), r.public.run)
+	}
 	var printed error
 	if r.result != nil {
 		printed = env.PrintObject(resultView{Claim: r.result.Claim, ExitCode: r.result.ExitCode, Reason: r.result.Reason, Branch: branch, PullRequest: pull})
@@ -75,7 +80,11 @@ func (r *agentRun) runInPublic(ctx context.Context, a *agentClient) error {
 	if err == nil {
 		return printed
 	}
-	return publicError(err, r.outcome.ProgramStarted, fmt.Sprintf("run %d has failed; see its page", r.public.run))
+	failure := cmdenv.Explain(publicError(err, r.outcome.ProgramStarted, fmt.Sprintf("run %d has failed; see its page", r.public.run)))
+	if failure.Silent { // the code is the program's, and has none of Creto's meanings
+		env.Infof("creto: %v", failure.Err)
+	}
+	return failure
 }
 
 // publicError replaces an error's text if it can have words of the program, a policy or an approver.
@@ -89,5 +98,5 @@ func publicError(err error, programStarted bool, instead string) error {
 	if !programStarted && !isDecision {
 		return failure
 	}
-	return &exit.Failure{Code: failure.Code, Err: fmt.Errorf("%s (exit code %d)", instead, failure.Code)}
+	return &exit.Failure{Code: failure.Code, Err: fmt.Errorf("%s (exit code %d)", instead, failure.Code), Silent: failure.Silent}
 }

@@ -253,6 +253,8 @@ func (r *run) work(ctx context.Context, s *creto.Sandbox) (cause string) {
 		err = &creto.SandboxError{Reason: creto.ErrCommandTimeout, Message: "the run was stopped after " + r.Timeout.String()}
 	case errors.Is(err, creto.ErrSandboxKilled):
 		err = fmt.Errorf("%w: %v", ErrStopped, err)
+	case couldNotStart(err): // the node would report the exit code of the preparation
+		cause = runspec.NotStarted
 	}
 	r.fail(err)
 	if err != nil && ctx.Err() != nil {
@@ -271,6 +273,11 @@ func (r *run) work(ctx context.Context, s *creto.Sandbox) (cause string) {
 		r.fail(r.downloadDir(ctx, s))
 	}
 	return cause
+}
+
+// couldNotStart reports whether a program or its working directory is missing or unusable.
+func couldNotStart(err error) bool {
+	return errors.Is(err, creto.ErrNoProgram) || errors.Is(err, creto.ErrNoFile) || errors.Is(err, creto.ErrFile)
 }
 
 func (r *run) execute(ctx context.Context, s *creto.Sandbox) error {

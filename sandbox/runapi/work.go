@@ -7,6 +7,7 @@ import (
 	"crypto/sha256"
 	"errors"
 	"slices"
+	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -96,13 +97,17 @@ func (r *reader) mayReadWork(run *sandbox.Info) bool {
 // ReadRunWork returns a part of a run's saved work.
 func (s *Service) ReadRunWork(ctx context.Context, req *cretov1.ReadRunWorkRequest) (*cretov1.ReadRunWorkResponse, error) {
 	var key *workstore.Key
-	var hasEnded bool
+	var hasEnded, hasExpired bool
+	var expiry time.Time
 	err := s.read(ctx, req.GetTenant(), func(r *reader) (err error) {
 		run, ok := sandbox.Get(r.View, req.GetClaim())
 		if !ok || !isRun(run) || !r.mayReadWork(run) {
 			return status.Errorf(codes.PermissionDenied, "run %d does not exist, or you are neither its owner nor the starter of its CI job", req.GetClaim())
 		}
-		hasEnded = run.State.Done()
+		if hasEnded = run.State.Done(); hasEnded {
+			expiry = time.Unix(0, run.Session.Ended).Add(workstore.Retention)
+			hasExpired = r.Info.GetTimeNs() >= expiry.UnixNano()
+		}
 		key, err = WorkKey(r.State, run.Claim)
 		return err
 	})
@@ -112,9 +117,12 @@ func (s *Service) ReadRunWork(ctx context.Context, req *cretov1.ReadRunWorkReque
 	resp, err := s.Work.Read(ctx, key, req.GetSequence(), req.GetPart())
 	if errors.Is(err, workstore.ErrNoWork) && !hasEnded {
 		return nil, status.Errorf(codes.NotFound, "run %d has no saved work yet; try again when `creto sandbox show %[1]d` says that it has ended", req.GetClaim())
+	} else if errors.Is(err, workstore.ErrNoWork) && hasExpired {
+		return nil, status.Errorf(codes.NotFound,
+			"run %d has no saved work: work is kept for a week, which ended on %s", req.GetClaim(), expiry.UTC().Format(time.DateOnly))
 	} else if errors.Is(err, workstore.ErrNoWork) {
 		return nil, status.Errorf(codes.NotFound,
-			"run %d has no saved work: the git host has all of it, its node was lost before the first save, or a week has passed", req.GetClaim())
+			"run %d has no saved work: the git host has all of it, or its node was lost before the first save", req.GetClaim())
 	}
 	return resp, err
 }
