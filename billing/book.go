@@ -2,6 +2,7 @@ package billing
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"math"
 	"time"
@@ -129,22 +130,67 @@ func (b *Book) Problem(until, from, to int64) string {
 	return ""
 }
 
-// AsDate returns when a version that takes effect at a time does so for a customer's period [from, to).
-// Midnight UTC stands for a date, so it moves to a bound of the period that is the customer's midnight
-// of that date.
-func AsDate(at int64, loc *time.Location, from, to int64) int64 {
+// AsDate returns when a version that takes effect at a time does so for a customer. Midnight UTC stands
+// for a date, so it moves to the customer's midnight of that date.
+func AsDate(at int64, loc *time.Location) int64 {
 	if at%int64(24*time.Hour) != 0 {
 		return at
 	}
 	day := time.Unix(0, at).UTC()
-	if local := time.Date(day.Year(), day.Month(), day.Day(), 0, 0, 0, 0, loc).UnixNano(); local == from || local == to {
-		return local
-	}
-	return at
+	return time.Date(day.Year(), day.Month(), day.Day(), 0, 0, 0, 0, loc).UnixNano()
 }
 
-// ProblemIn is Problem with the dates of a customer's zone.
+// ProblemIn is Problem for a customer's zone. It accepts a date there and in UTC, because a version
+// from before level.CustomerDates keeps its instant.
 func (b Book) ProblemIn(loc *time.Location, until, from, to int64) string {
-	b.Effective = AsDate(b.Effective, loc, from, to)
-	return b.Problem(AsDate(until, loc, from, to), from, to)
+	if replaced := until <= b.Effective; !replaced {
+		b.Effective, until = min(b.Effective, AsDate(b.Effective, loc)), max(until, AsDate(until, loc))
+	}
+	return b.Problem(until, from, to)
+}
+
+// BookUse is a price book, with the time [From, To) that it prices on an invoice.
+type BookUse struct {
+	Book     nhi.Digest
+	From, To int64
+}
+
+// BookUses returns the books of an invoice's own time.
+func BookUses(b *kind.InvoiceBody) (list []BookUse) {
+	if len(b.Prices) == 0 {
+		return []BookUse{{b.Book, b.From, b.To}}
+	}
+	for i, s := range b.Prices {
+		use := BookUse{s.Book, max(s.From, b.From), b.To}
+		if i+1 < len(b.Prices) {
+			use.To = b.Prices[i+1].From
+		}
+		if use.From < use.To {
+			list = append(list, use)
+		}
+	}
+	return list
+}
+
+// checkBooks refuses an invoice unless each of its books is in force for its time, in the customer's currency.
+func (h Billing) checkBooks(v ledger.View, b *kind.InvoiceBody, payer *kind.CustomerBody) ledger.Decision {
+	for _, use := range BookUses(b) {
+		book, until, ok := LookupBook(v, use.Book, versions.Latest)
+		if !ok {
+			return meter.Refuse(verify.OutcomeNotFound, "nobody has proposed the price book that the invoice was made with")
+		}
+		problem := book.Problem(until, use.From, use.To)
+		if problem != "" && v.Active() >= level.CustomerDates {
+			if loc, ok := h.meter.Location(v, cmp.Or(payer.Zone, v.Tenant().Zone)); ok {
+				problem = book.ProblemIn(loc, until, use.From, use.To)
+			}
+		}
+		if problem != "" {
+			return meter.Refuse(verify.OutcomeConflict, problem)
+		}
+		if payer.Currency != b.Currency || book.Currency != b.Currency {
+			return meter.Refuse(verify.OutcomeConflict, "invoice, customer and price book are not in one currency")
+		}
+	}
+	return ledger.Decision{}
 }

@@ -1,7 +1,6 @@
 package billing
 
 import (
-	"cmp"
 	"encoding/binary"
 	"fmt"
 
@@ -111,6 +110,11 @@ func IssuedSince(v ledger.View, customer nhi.ID, index uint64) (found string, ok
 }
 
 func (h Billing) issue(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.Decision {
+	if v.Active() < level.UsagePrices {
+		if err := canon.Unmarshal(ev.Body, new(kind.Level8InvoiceBody)); err != nil {
+			return meter.RefuseBody(err)
+		}
+	}
 	b, err := kind.DecodeInvoiceBody(ev.Body)
 	if err != nil {
 		return meter.RefuseBody(err)
@@ -122,21 +126,8 @@ func (h Billing) issue(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.
 	if !ok {
 		return meter.Refuse(verify.OutcomeNotFound, "the customer does not exist")
 	}
-	book, until, ok := LookupBook(v, b.Book, versions.Latest)
-	if !ok {
-		return meter.Refuse(verify.OutcomeNotFound, "nobody has proposed the price book that the invoice was made with")
-	}
-	problem := book.Problem(until, b.From, b.To)
-	if problem != "" && v.Active() >= level.CustomerDates {
-		if loc, ok := h.meter.Location(v, cmp.Or(payer.Zone, v.Tenant().Zone)); ok {
-			problem = book.ProblemIn(loc, until, b.From, b.To)
-		}
-	}
-	if problem != "" {
-		return meter.Refuse(verify.OutcomeConflict, problem)
-	}
-	if payer.Currency != b.Currency || book.Currency != b.Currency {
-		return meter.Refuse(verify.OutcomeConflict, "invoice, customer and price book are not in one currency")
+	if d := h.checkBooks(v, b, payer); !d.Outcome.Accepted() {
+		return d
 	}
 	if number, ok := BilledFor(v, b.Customer, b.From, b.To); ok {
 		return meter.Refuse(verify.OutcomeConflict, "invoice "+number+" bills this customer for a part of the period: void it first, or bill the rest")

@@ -129,12 +129,13 @@ type segment struct {
 	meter     string
 	n         int // how many starts and ends of allowances precede it
 	unlimited bool
+	era       era
 }
 
 // cover draws an event's amount from the allowances of its time. A negative amount gives back what
 // they have covered.
-func (d *Draft) cover(g *group, meter string, leaf *verify.Leaf, n *big.Int) {
-	m, s := g.meter, segment{meter: meter}
+func (d *Draft) cover(g *group, s segment, leaf *verify.Leaf, n *big.Int) {
+	m, meter := g.meter, s.meter
 	amount := shift(price.BigInt(n), m.scale-m.def.Scale)
 	rest := amount
 	for i := range d.windows {
@@ -235,6 +236,9 @@ func (d *Draft) Allowances() []Allowance {
 	list := slices.Clone(d.terms.Allowances)
 	for i := range list {
 		list[i].Covered = d.windows[i].covered()
+		for _, v := range d.versions { // those that price the meter agree
+			list[i].Covered = price.Max(list[i].Covered, v.windows[i].covered())
+		}
 	}
 	return list
 }

@@ -41,11 +41,20 @@ func Changes(was, is *Invoice) ([]Change, error) {
 		}
 		return lines[name]
 	}
+	var invalid error
+	add := func(sum *string, amount string) { // a charge has an item for each of its books
+		a, aerr := price.ParseAmount(*sum)
+		b, berr := price.ParseAmount(amount)
+		*sum, invalid = a.Add(b).String(), errors.Join(invalid, aerr, berr)
+	}
 	for _, i := range was.Items {
-		line("charge " + i.Charge).was = i.Amount
+		add(&line("charge "+i.Charge).was, i.Amount)
 	}
 	for _, i := range is.Items {
-		line("charge " + i.Charge).is = i.Amount
+		add(&line("charge "+i.Charge).is, i.Amount)
+	}
+	if invalid != nil {
+		return nil, fmt.Errorf("read amount of an item: %w", invalid)
 	}
 	if fee, ok := correctionOf(was); ok {
 		line(IncludedCorrection).was = fee.Amount

@@ -3,7 +3,6 @@ package invoice
 import (
 	"cmp"
 	"encoding/binary"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"maps"
@@ -45,6 +44,7 @@ type Draft struct {
 	groups map[groupKey]*group
 	single int
 
+	stated  []aggregate.Meter           // as passed to Define
 	defined []aggregate.Meter           // by the tenant
 	ruled   []*meterOf                  // those of meters that are no plain sums
 	found   map[[2]string]*price.Charge // by meter and dimensions; nil: none covers it
@@ -78,6 +78,9 @@ type Draft struct {
 
 	before *Draft // nil, or the part of the month that is billed already: of the leaves before until
 	until  int64
+
+	versions []*Draft  // one for each book in Terms.Prices; they count in place of this draft
+	schedule *schedule // nil unless this is one of those
 }
 
 type groupKey struct {
@@ -86,6 +89,7 @@ type groupKey struct {
 	agent       nhi.ID
 	link        nhi.LinkID
 	by          string // see Draft.GroupBy
+	era         era
 }
 
 type group struct {
@@ -131,17 +135,24 @@ func NewDraft(b *price.Book) *Draft {
 // Again says whether the draft has begun anew and needs all leaves once more. A leaf that takes back another one has its quantities, and
 // neither its dimensions nor whose it was: so both are left out, and the first reading finds out which.
 func (d *Draft) Again() bool {
-	if !d.again && (d.before == nil || !d.before.again) {
+	if !d.needsAgain() {
 		return false
 	}
 	d.reset()
-	if d.before != nil {
-		d.before.reset()
-	}
 	return true
 }
 
+func (d *Draft) needsAgain() bool {
+	return d.again || d.before != nil && d.before.needsAgain() || slices.ContainsFunc(d.versions, (*Draft).needsAgain)
+}
+
 func (d *Draft) reset() {
+	if d.before != nil {
+		d.before.reset()
+	}
+	for _, v := range d.versions {
+		v.reset()
+	}
 	clear(d.groups)
 	clear(d.covered)
 	for i := range d.windows {
@@ -156,6 +167,14 @@ func (d *Draft) Add(leaf *verify.Leaf, payload []byte) error {
 		if err := d.before.Add(leaf, payload); err != nil {
 			return err
 		}
+	}
+	for _, v := range d.versions {
+		if err := v.Add(leaf, payload); err != nil {
+			return err
+		}
+	}
+	if len(d.versions) > 0 {
+		return nil
 	}
 	if !d.begun {
 		d.begun, d.first = true, leaf.Index
@@ -330,7 +349,7 @@ func (d *Draft) group(k groupKey, of map[string]string, m *meterOf) (*group, err
 }
 
 func (d *Draft) count(leaf *verify.Leaf, from Origin, dims []kind.Dim, u use) error {
-	m, k := u.of, groupKey{meter: u.meter, from: from, agent: leaf.Agent, link: leaf.Link, by: d.groupOf(dims) + d.label}
+	m, k := u.of, groupKey{meter: u.meter, from: from, agent: leaf.Agent, link: leaf.Link, by: d.groupOf(dims) + d.label, era: d.schedule.eraOf(u.of, leaf.Time)}
 	of := map[string]string{}
 	switch {
 	case leaf.Reverses != nil:
@@ -356,7 +375,7 @@ func (d *Draft) count(leaf *verify.Leaf, from Origin, dims []kind.Dim, u use) er
 	}
 	g.units.Add(&g.units, n)
 	if m != nil && m.windowed {
-		d.cover(g, u.meter, leaf, n)
+		d.cover(g, segment{meter: u.meter, era: k.era}, leaf, n)
 	}
 	if m != nil && m.single {
 		if d.single++; d.single > maxSingle {
@@ -390,23 +409,21 @@ type share struct {
 
 // Finish prices what was added.
 func (d *Draft) Finish(p Period, taxes []price.Tax) (*Invoice, error) {
-	if d.again || d.before != nil && d.before.again {
+	if d.needsAgain() {
 		return nil, ErrAgain
 	}
 	if err := d.checkUnits(); err != nil {
 		return nil, err
 	}
 	b := d.book
-	sum := b.Hash()
 	inv := &Invoice{
 		Version: Version, Tenant: p.Tenant, From: p.From.UTC().Format(time.RFC3339Nano), To: p.To.UTC().Format(time.RFC3339Nano), Log: p.Log,
-		Book: BookRef{b.ID, hex.EncodeToString(sum[:]), b.Approval}, Currency: b.Currency, Meters: d.defined, Items: []Item{},
+		Book: RefOf(b), Currency: b.Currency, Meters: d.defined, Items: []Item{},
 	}
-	by, err := d.sort(inv, p)
-	if err != nil {
-		return nil, err
+	if len(d.versions) > 0 && d.terms.Prices[len(d.terms.Prices)-1].Book != inv.Book {
+		return nil, errors.New("read terms: the prices do not end with the invoice's book")
 	}
-	due, err := d.due(by)
+	lots, err := d.lots(inv, p)
 	if err != nil {
 		return nil, err
 	}
@@ -419,9 +436,8 @@ func (d *Draft) Finish(p Period, taxes []price.Tax) (*Invoice, error) {
 		t.Allowances, inv.Terms = d.Allowances(), &t
 	}
 	costs := d.spread("", net, nil, p)
-	var billed map[*price.Charge]*charged
 	if d.before != nil {
-		if billed, err = d.goOn(inv, p); err != nil {
+		if lots, err = d.goOn(inv, p, lots); err != nil {
 			return nil, err
 		}
 	}
@@ -430,23 +446,13 @@ func (d *Draft) Finish(p Period, taxes []price.Tax) (*Invoice, error) {
 			return nil, err
 		}
 	}
-	for i := range b.Charges {
-		c, was := due[&b.Charges[i]], billed[&b.Charges[i]]
-		if c == nil && was == nil {
-			continue
-		}
-		if c == nil {
-			c = &charged{charge: was.charge, moment: d.moment()} // all that was billed is taken back
-		}
-		item, exact, err := c.item(b, was, d.costs)
-		if err != nil {
-			return nil, err
-		}
-		if item.Events == 0 && exact.IsZero() && (item.Units == "0" || !d.meters[item.Meter].def.Recurring) {
+	for _, l := range lots {
+		item, exact := l.item(d.costs), l.bill.Exact
+		if item.Events == 0 && exact.IsZero() && (item.Units == "0" || !l.recurring) {
 			continue
 		}
 		net = net.Add(exact)
-		inv.Items, costs = append(inv.Items, item), append(costs, d.spread(item.Meter, exact, c.when, p)...)
+		inv.Items, costs = append(inv.Items, item), append(costs, d.spread(item.Meter, exact, l.when, p)...)
 	}
 	if net, err = d.settle(inv, p, costs, net); err != nil {
 		return nil, err
@@ -501,13 +507,14 @@ func (d *Draft) due(by map[*price.Charge]*charged) (map[*price.Charge]*charged, 
 	return by, nil
 }
 
-// sort gives each group to the charge that covers it, in an order that does not depend on anything but what was used.
-func (d *Draft) sort(inv *Invoice, p Period) (map[*price.Charge]*charged, error) {
+// sort gives each group of some eras to the charge that covers it, in an order that does not depend on anything but what was used.
+func (d *Draft) sort(inv *Invoice, p Period, eras []era) (map[*price.Charge]*charged, error) {
 	if err := d.addOpening(p); err != nil {
 		return nil, err
 	}
 	order := slices.SortedFunc(maps.Keys(d.groups), compareGroups)
 	d.allocate(order)
+	order = slices.DeleteFunc(order, func(k groupKey) bool { return !slices.Contains(eras, k.era) })
 	by := make(map[*price.Charge]*charged)
 	unknown := make(map[string]int)
 	all, err := d.units(order, p)
@@ -569,7 +576,7 @@ func compareGroups(a, b groupKey) int {
 	if c := strings.Compare(a.dims, b.dims); c != 0 {
 		return c
 	}
-	return slices.Compare(who(a), who(b))
+	return cmp.Or(slices.Compare(who(a), who(b)), cmp.Compare(a.era, b.era))
 }
 
 func who(k groupKey) []byte {
@@ -625,29 +632,16 @@ func (c *charged) net() {
 	}
 }
 
-// item prices a charge. What it came to when a part of the month was billed, if it was, is taken off.
-func (c *charged) item(b *price.Book, was *charged, costs func(Cost)) (Item, price.Decimal, error) {
-	bill, err := b.Price(c.charge, c.parts, c.moment)
-	if err != nil {
-		return Item{}, price.Decimal{}, err
-	}
-	item := Item{Charge: c.charge.ID, Meter: c.charge.Meter, Unit: c.charge.Unit, Amount: bill.Exact.String(), Steps: []Step{}, Shares: []Share{}}
+// item describes a lot.
+func (c *lot) item(costs func(Cost)) Item {
+	bill := c.bill
+	item := Item{Charge: c.charge.ID, Book: c.book.SHA256, Meter: c.charge.Meter, Unit: c.charge.Unit, Amount: bill.Exact.String(), Steps: []Step{}, Shares: []Share{}}
 	for _, l := range bill.Lines {
 		s := Step{Part: l.Part, Step: string(l.Step), Tier: l.Tier, Amount: l.Amount.String()}
 		if l.Step == price.StepUnits {
 			s.Kind, s.Units, s.Rate = l.Kind, l.Units.String(), rateOf(c.charge.Tiers[l.Tier-1], l.Kind)
 		}
 		item.Steps = append(item.Steps, s)
-	}
-	if was != nil {
-		billed, err := b.Price(was.charge, was.parts, was.moment)
-		if err != nil {
-			return Item{}, price.Decimal{}, err
-		}
-		bill.Exact = bill.Exact.Sub(billed.Exact)
-		item.Amount = bill.Exact.String()
-		item.Steps = append(item.Steps, Step{Step: StepBilled, Amount: price.Decimal{}.Sub(billed.Exact).String()})
-		c.subtract(was)
 	}
 	if !c.included.IsZero() {
 		item.Included = c.included.String()
@@ -682,7 +676,7 @@ func (c *charged) item(b *price.Book, was *charged, costs func(Cost)) (Item, pri
 			costs(Cost{Charge: item.Charge, Meter: item.Meter, Amount: bill.Exact})
 		}
 	}
-	return item, bill.Exact, nil
+	return item
 }
 
 // sharePlaces is to how many digits a share is rounded. What that leaves over is part of the largest share.

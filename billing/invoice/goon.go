@@ -13,8 +13,8 @@ import (
 // StepBilled is the step of an item that takes off what earlier invoices of the month have billed.
 const StepBilled = "billed before"
 
-// goOn makes an invoice begin where the earlier ones of its month ended, and returns what those came to.
-func (d *Draft) goOn(inv *Invoice, p Period) (map[*price.Charge]*charged, error) {
+// goOn makes an invoice begin where the earlier ones of its month ended, and takes what those came to off its lots.
+func (d *Draft) goOn(inv *Invoice, p Period, lots []*lot) ([]*lot, error) {
 	billed := d.terms.Billed
 	if d.costs != nil {
 		return nil, errors.New("costs cannot be split for a partly billed period")
@@ -28,7 +28,7 @@ func (d *Draft) goOn(inv *Invoice, p Period) (map[*price.Charge]*charged, error)
 	}
 	inv.From = until.UTC().Format(time.RFC3339Nano)
 	var was Invoice
-	by, err := d.before.sort(&was, Period{From: p.From, To: until})
+	earlier, err := d.before.lots(&was, Period{From: p.From, To: until})
 	if err != nil {
 		return nil, err
 	}
@@ -43,7 +43,7 @@ func (d *Draft) goOn(inv *Invoice, p Period) (map[*price.Charge]*charged, error)
 			inv.Unpriced = slices.Delete(inv.Unpriced, i, i+1)
 		}
 	}
-	return d.before.due(by)
+	return d.withoutBilled(lots, earlier)
 }
 
 // subtract leaves of a charge's shares what was used since an earlier invoice. Less than nothing was, where the ledger took back usage that

@@ -64,6 +64,7 @@ func (r BookRef) Note() string {
 // Item is what one charge comes to.
 type Item struct {
 	Charge   string  `json:"charge"`
+	Book     string  `json:"book,omitempty"` // SHA-256, if the terms have several
 	Meter    string  `json:"meter"`
 	Units    string  `json:"units"`
 	Unit     string  `json:"unit,omitempty"`     // if the charge names one

@@ -51,6 +51,7 @@ func Meters(b *price.Book) []string {
 // Define says what the tenant has defined meters to be; all others are standard meters or sums. It comes before Bill and the first leaf.
 // Definitions of what the book does not price are ignored.
 func (d *Draft) Define(list []aggregate.Meter) error {
+	d.stated = list
 	for i, def := range list {
 		rule, err := def.Rule()
 		if err != nil {

@@ -43,7 +43,11 @@ func (inv *Invoice) Rows() ([]Row, error) {
 		}
 	}
 	for _, i := range inv.Items {
-		add(p.item(i), i.Amount)
+		r := p.item(i)
+		if prices := inv.pricesOf(i); prices != "" {
+			r.About = strings.TrimPrefix(r.About+", "+prices, ", ")
+		}
+		add(r, i.Amount)
 	}
 	for _, l := range inv.Lines {
 		add(Row{Name: l.Title()}, l.Amount)
@@ -52,6 +56,26 @@ func (inv *Invoice) Rows() ([]Row, error) {
 		add(Row{Name: "Rounding"}, left.String())
 	}
 	return rows, p.err
+}
+
+// pricesOf names the book of an item and its times, or returns "" if the invoice has only one.
+func (inv *Invoice) pricesOf(item Item) string {
+	if inv.Terms == nil {
+		return ""
+	}
+	var times []string
+	id, to := "", inv.To
+	for _, x := range slices.Backward(inv.Terms.Prices) {
+		from := x.From.UTC().Format(time.RFC3339Nano)
+		if x.Book.SHA256 == item.Book {
+			id, times = x.Book.ID, slices.Insert(times, 0, Dates(from, to))
+		}
+		to = from
+	}
+	if id == "" {
+		return ""
+	}
+	return "price book " + id + ", " + strings.Join(times, " and ")
 }
 
 func (p *paper) fee(f Fee) Row {

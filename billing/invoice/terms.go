@@ -27,6 +27,8 @@ type Terms struct {
 	// Subscribed says that the customer had a plan with a price book in the period. Then what the book bills without usage is owed too;
 	// without such a plan, during a trial and after the end, only what was used is.
 	Subscribed bool `json:"subscribed,omitempty"`
+	// Prices is set if several books or versions apply within the log. The last is the invoice's book.
+	Prices []Pricing `json:"prices,omitempty"`
 	// Billed is set if earlier invoices have billed a part of the same month: then this one goes on where they ended.
 	Billed *Billed `json:"billed,omitempty"`
 	// Interim says that the billing period goes on after this invoice: minimums, true-ups of charges, volume prices and fixed prices in arrears wait.
@@ -121,6 +123,11 @@ func (o Origin) Compare(p Origin) int {
 
 // Bill restricts a draft to what somebody's terms say. It comes before the first leaf.
 func (d *Draft) Bill(t *Terms) error {
+	if len(t.Prices) > 0 {
+		if err := d.widen(t); err != nil {
+			return err
+		}
+	}
 	d.terms, d.paid = t, make(map[Origin][]stretch)
 	for _, s := range t.Usage {
 		p, err := s.Origin()
@@ -151,9 +158,19 @@ func (d *Draft) Bill(t *Terms) error {
 	if err := d.Open(t.Opening); err != nil {
 		return err
 	}
-	if err := d.allow(t); err != nil || t.Billed == nil {
+	if err := d.allow(t); err != nil {
 		return err
 	}
+	if t.Billed != nil {
+		if err := d.billBefore(t, without); err != nil {
+			return err
+		}
+	}
+	return d.addVersions(t)
+}
+
+// billBefore creates the draft of the part of the period that earlier invoices have billed.
+func (d *Draft) billBefore(t *Terms, without []uint64) error {
 	until, err := time.Parse(time.RFC3339Nano, t.Billed.To)
 	if err != nil {
 		return fmt.Errorf("read terms: %w", err)
@@ -162,8 +179,10 @@ func (d *Draft) Bill(t *Terms) error {
 	if err := d.before.Define(d.defined); err != nil {
 		return err
 	}
-	return d.before.Bill(&Terms{Customer: t.Customer, Usage: t.Usage, Included: t.Billed.Included, Subscribed: t.Billed.Subscribed, Interim: t.Billed.Interim, Without: without,
-		Allowances: t.Billed.Allowances, Opening: t.Opening.billedPart()})
+	return d.before.Bill(&Terms{
+		Customer: t.Customer, Usage: t.Usage, Included: t.Billed.Included, Subscribed: t.Billed.Subscribed, Interim: t.Billed.Interim, Without: without,
+		Allowances: t.Billed.Allowances, Opening: t.Opening.billedPart(), Prices: t.Prices,
+	})
 }
 
 // TrialTime returns the start and the end of the source's trial, in ns. Both are 0 without a valid one.

@@ -37,6 +37,7 @@ func (s *service) ListAllowances(ctx context.Context, req *cretov1.ListAllowance
 type allowances struct {
 	*session
 	customer      nhi.ID
+	currency      string
 	loc           *time.Location
 	subscriptions []nhi.ID
 	plans         past               // has the versions of the subscriptions that count
@@ -151,7 +152,7 @@ func (s *session) newAllowances(ctx context.Context, who nhi.ID) (*allowances, e
 	if !ok {
 		return nil, problem(invoicing.UnknownName, "customer %s does not exist", who)
 	}
-	a := &allowances{session: s, customer: who, plans: pastSubscriptions(s.view, versions.Latest), payers: s.client}
+	a := &allowances{session: s, customer: who, currency: c.Currency, plans: pastSubscriptions(s.view, versions.Latest), payers: s.client}
 	zone := cmp.Or(c.Zone, s.tenant.Zone)
 	if a.loc, ok = s.Meter.Location(s.view, zone); !ok {
 		return nil, problem(invoicing.Invalid, "the system log has no rules for time zone %s", zone)

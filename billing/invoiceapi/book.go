@@ -3,17 +3,16 @@ package invoiceapi
 import (
 	"cmp"
 	"context"
-	"maps"
+	"encoding/hex"
 	"slices"
 	"strings"
 	"time"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/creto-systems/creto/billing"
+	"github.com/creto-systems/creto/billing/invoice"
 	"github.com/creto-systems/creto/billing/invoicing"
 	"github.com/creto-systems/creto/internal/paging"
-	"github.com/creto-systems/creto/meter/customer"
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/meter/price"
 	"github.com/creto-systems/creto/meter/versions"
 	"github.com/creto-systems/creto/nhi"
@@ -37,7 +36,7 @@ func (s *session) book(hash nhi.Digest) (*price.Book, error) {
 	return b, nil
 }
 
-// activeBooks lists the books that were activated, whenever they apply.
+// activeBooks lists the books that were activated, in the order in which they replace each other.
 func (s *session) activeBooks(ctx context.Context) ([]*cretov1.PriceBook, error) {
 	if s.active != nil {
 		return s.active, nil
@@ -45,52 +44,140 @@ func (s *session) activeBooks(ctx context.Context) ([]*cretov1.PriceBook, error)
 	req := &cretov1.ListBooksRequest{Tenant: s.tenant.ID[:], PageSize: 1000}
 	list, err := paging.All(ctx, cretov1.NewBillingServiceClient(s.client).ListBooks, req, (*cretov1.ListBooksResponse).GetBooks)
 	s.active = slices.DeleteFunc(list, func(b *cretov1.PriceBook) bool { return b.ActivatedIndex == nil })
+	slices.SortFunc(s.active, func(a, b *cretov1.PriceBook) int {
+		return cmp.Or(cmp.Compare(a.GetEffectiveNs(), b.GetEffectiveNs()), cmp.Compare(a.GetActivatedIndex(), b.GetActivatedIndex()))
+	})
 	return s.active, err
 }
 
-// versionsFor returns the activated books with their terms for a customer's period. A version that was
-// approved before level.CustomerDates keeps its instant.
-func (s *session) versionsFor(ctx context.Context, loc *time.Location, from, to int64) (bookVersions, error) {
+// bookVersion is an activated book, with its start for one customer.
+type bookVersion struct {
+	*cretov1.PriceBook
+	start int64
+}
+
+// bookVersions are in the order in which they replace each other.
+type bookVersions []bookVersion
+
+// versionsFor returns the activated books for a customer's zone. A version that was approved before
+// level.CustomerDates keeps its instant.
+func (s *session) versionsFor(ctx context.Context, loc *time.Location) (list bookVersions, err error) {
 	active, err := s.activeBooks(ctx)
 	if err != nil {
 		return nil, err
 	}
 	upgrade, err := s.finalizedAt()
-	list := slices.Clone(active)
-	for _, dated := range active {
-		was := dated.GetEffectiveNs()
-		is := billing.AsDate(was, loc, from, to)
-		if is == was || dated.GetActivatedIndex() < upgrade.index {
-			continue
+	for _, b := range active {
+		v := bookVersion{b, b.GetEffectiveNs()}
+		if b.GetActivatedIndex() >= upgrade.index {
+			v.start = billing.AsDate(v.start, loc)
 		}
-		for i, b := range list {
-			if b.GetId() != dated.GetId() {
-				continue
-			}
-			list[i] = proto.CloneOf(b)
-			if b.GetEffectiveNs() == was {
-				list[i].EffectiveNs = is
-			}
-			if b.UntilNs != nil && b.GetUntilNs() == was {
-				list[i].UntilNs = &is
-			}
-		}
+		list = append(list, v)
 	}
 	return list, err
 }
 
-type bookVersions []*cretov1.PriceBook
-
-// until returns the version of a book that is in force at the end of a period, or nil.
-func (list bookVersions) until(id string, to int64) *cretov1.PriceBook {
-	if i := slices.IndexFunc(list, func(b *cretov1.PriceBook) bool { return b.GetId() == id && inForceUntil(b, to) }); i >= 0 {
-		return list[i]
+// at returns the version of a book that is in force at a time, or nil.
+func (list bookVersions) at(id string, at int64) *cretov1.PriceBook {
+	for _, v := range slices.Backward(list) {
+		if v.GetId() == id && v.start <= at {
+			return v.PriceBook
+		}
 	}
 	return nil
 }
 
-func inForceUntil(b *cretov1.PriceBook, to int64) bool {
-	return b.GetEffectiveNs() < to && (b.UntilNs == nil || to <= b.GetUntilNs())
+// versionSpan is a time with one version. It ends where the next one begins.
+type versionSpan struct {
+	from    int64
+	version *cretov1.PriceBook
+}
+
+// divide returns the versions of some books until a time. It leaves out the time before the first of them
+// takes effect.
+func (list bookVersions) divide(books []planSpan, to int64) (spans []versionSpan, err error) {
+	for i, x := range books {
+		cuts, end := []int64{x.from}, to
+		if i+1 < len(books) {
+			end = books[i+1].from
+		}
+		for _, v := range list {
+			if v.GetId() == x.book && x.from < v.start && v.start < end {
+				cuts = append(cuts, v.start)
+			}
+		}
+		for _, at := range slices.Sorted(slices.Values(cuts)) {
+			switch v, n := list.at(x.book, at), len(spans); {
+			case v == nil && n > 0:
+				return nil, problem(invoicing.NoBook, "no approved version of price book %q is effective at %s, when the customer's plan starts to use it", x.book, formatTime(at))
+			case v != nil && (n == 0 || spans[n-1].version != v):
+				spans = append(spans, versionSpan{at, v})
+			}
+		}
+	}
+	if len(spans) == 0 {
+		return nil, problem(invoicing.NoBook, "no approved version of price book %q is effective before %s", books[len(books)-1].book, formatTime(to))
+	}
+	return spans, nil
+}
+
+// defaultBook returns the ID of the only book in a currency with selling prices at a time, or else of
+// the only one.
+func (list bookVersions) defaultBook(currency string, to int64) (string, error) {
+	var all, sales []string
+	for _, v := range list {
+		if v.GetCurrency() == currency && list.at(v.GetId(), to-1) == v.PriceBook {
+			if all = append(all, v.GetId()); v.GetSales() {
+				sales = append(sales, v.GetId())
+			}
+		}
+	}
+	switch slices.Sort(all); {
+	case len(sales) == 1:
+		return sales[0], nil
+	case len(all) == 1:
+		return all[0], nil
+	case len(all) > 1:
+		return "", problem(invoicing.NoBook, "several price books in %s are active (%s), and no plan of the customer names one: choose one", currency, strings.Join(all, ", "))
+	}
+	return "", problem(invoicing.NoBook, "no approved price book in %s is effective before %s", currency, formatTime(to))
+}
+
+// loadPrices returns the last book of some spans, and their form in an invoice if there are several. The
+// first of them applies from the start of the log.
+func (s *session) loadPrices(spans []versionSpan, start int64) (last *price.Book, prices []invoice.Pricing, err error) {
+	for _, x := range spans {
+		if last, err = s.book(nhi.Digest(x.version.GetSha256())); err != nil {
+			return nil, nil, err
+		}
+		ref := invoice.BookRef{ID: last.ID, SHA256: hex.EncodeToString(x.version.GetSha256()), Approval: last.Approval}
+		prices = append(prices, invoice.Pricing{From: time.Unix(0, x.from).UTC(), Book: ref, Content: last})
+	}
+	if prices[0].From = time.Unix(0, start).UTC(); len(prices) == 1 {
+		return last, nil, nil
+	}
+	return last, prices, nil
+}
+
+// bookOf returns a stored price book that an invoice names.
+func (s *session) bookOf(ref invoice.BookRef) (*price.Book, error) {
+	hash, err := invoicing.BookHash(ref)
+	if err != nil {
+		return nil, err
+	}
+	return s.book(hash)
+}
+
+// setSubscribed notes in which of some prices until a time a plan with a book is charged.
+func (s *session) setSubscribed(ctx context.Context, who nhi.ID, loc *time.Location, prices []invoice.Pricing, to int64) error {
+	subscriptions, err := s.client.subscriptionsOf(ctx, who)
+	for i, p := range slices.Backward(prices) {
+		prices[i].Subscribed = slices.ContainsFunc(subscriptions, func(sub *cretov1.Subscription) bool {
+			return billing.DuesOf(s.view, loc, nhi.ID(sub.GetId()), p.From.UnixNano(), to).Book != nhi.Digest{}
+		})
+		to = p.From.UnixNano()
+	}
+	return err
 }
 
 // lastBook returns the current version of the book of the customer's last invoice, or nil.
@@ -104,86 +191,27 @@ func (b *batch) lastBook(ctx context.Context, j *job) (*cretov1.PriceBook, error
 	if !ok {
 		return nil, nil
 	}
-	return j.books.until(book.ID, j.to), nil
+	return j.books.at(book.ID, j.to-1), nil
 }
 
-// chooseBook returns the book that is in force at the end of a job's period: the one with the
-// requested ID, or else with the ID that the customer's plans name, or else the only one with
-// selling prices, or else the only one.
-func (b *batch) chooseBook(ctx context.Context, j *job) (*cretov1.PriceBook, error) {
-	id := b.options.GetBookId()
-	if id == "" {
-		ids, err := b.planBooks(ctx, j.customer.ID, j.from, j.to)
-		if err != nil {
+// chooseBooks returns the versions for a job's period: of the requested book, or else of the customer's plans.
+func (b *batch) chooseBooks(ctx context.Context, j *job) (_ []versionSpan, err error) {
+	books := []planSpan{{j.from, b.options.GetBookId()}}
+	if books[0].book == "" {
+		byDefault := func() (string, error) { return j.books.defaultBook(j.customer.Currency, j.to) }
+		if books, err = b.planBooks(ctx, j.customer.ID, j.from, j.to, j.books, byDefault); err != nil {
 			return nil, err
 		}
-		if len(ids) > 1 {
-			return nil, problem(invoicing.NoBook, "the customer's plans name several price books (%s): choose one", strings.Join(ids, ", "))
-		}
-		id = strings.Join(ids, "")
 	}
-	var found []*cretov1.PriceBook
-	var ids []string
-	for _, book := range j.books {
-		if inForceUntil(book, j.to) && (book.GetId() == id || id == "" && book.GetCurrency() == j.customer.Currency) {
-			found, ids = append(found, book), append(ids, book.GetId())
-		}
-	}
-	if sales := slices.DeleteFunc(slices.Clone(found), func(b *cretov1.PriceBook) bool { return !b.GetSales() }); len(sales) == 1 {
-		found = sales
-	}
-	switch {
-	case len(found) == 1:
-		return found[0], nil
-	case len(found) > 1:
-		slices.Sort(ids)
-		return nil, problem(invoicing.NoBook, "several price books in %s are active (%s), and no plan of the customer names one: choose one", j.customer.Currency, strings.Join(ids, ", "))
-	case id != "":
-		return nil, problem(invoicing.NoBook, "no approved version of price book %q is effective before %s", id, formatTime(j.to))
-	}
-	return nil, problem(invoicing.NoBook, "no approved price book in %s is effective before %s", j.customer.Currency, formatTime(j.to))
+	return b.issuable(j, books)
 }
 
-// planBooks returns the IDs of the books that a customer's plans name in [from, to). Without a
-// running plan, it has those of the plans that ended last.
-func (s *session) planBooks(ctx context.Context, who nhi.ID, from, to int64) ([]string, error) {
-	subscriptions, err := s.client.subscriptionsOf(ctx, who)
-	if err != nil {
-		return nil, err
+// issuable returns the versions of some books that the ledger accepts for a job's invoice.
+func (b *batch) issuable(j *job, books []planSpan) ([]versionSpan, error) {
+	if b.view.Active() >= level.UsagePrices {
+		return j.books.divide(books, j.to)
 	}
-	running, ended := make(map[string]bool), make(map[string]bool)
-	var last string
-	var lastEnd int64
-	for _, sub := range subscriptions {
-		id := nhi.ID(sub.GetId())
-		terms, _, ok := customer.InForce(s.view, id, versions.Latest, to-1)
-		if !ok {
-			continue
-		}
-		plan, _, ok := customer.LookupPlan(s.view, terms.Plan, terms.PlanLeaf)
-		if !ok || plan.Book == (nhi.Digest{}) {
-			continue
-		}
-		book, _, ok := billing.LookupBook(s.view, plan.Book, versions.Latest)
-		switch {
-		case !ok && terms.Standing == customer.Canceled && terms.From <= from:
-		case !ok:
-			return nil, problem(invoicing.NoBook, "plan %s names price book %x, which has not been published", terms.Plan, plan.Book)
-		case terms.Standing == customer.Canceled && terms.From <= from:
-			if terms.From > lastEnd {
-				last, lastEnd = book.ID, terms.From
-			}
-		case terms.Standing == customer.Canceled:
-			ended[book.ID] = true
-		default:
-			running[book.ID] = true
-		}
-	}
-	if len(running) == 0 {
-		running = ended
-	}
-	if len(running) == 0 && last != "" {
-		return []string{last}, nil
-	}
-	return slices.Sorted(maps.Keys(running)), nil
+	// Below that level, the ledger accepts only one version for an invoice.
+	spans, err := j.books.divide([]planSpan{{j.from, books[len(books)-1].book}}, j.to)
+	return spans[max(0, len(spans)-1):], err
 }

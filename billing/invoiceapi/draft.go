@@ -224,31 +224,34 @@ func (b *batch) setSpan(ctx context.Context, j *job) (err error) {
 	return b.assign(ctx, j.span)
 }
 
-// setBook chooses a stored book for the job. done means that the customer needs no new invoice.
+// setBook chooses the stored books for the job. done means that the customer needs no new invoice.
 func (b *batch) setBook(ctx context.Context, j *job, issued []*cretov1.Invoice) (done bool, err error) {
-	if j.books, err = b.versionsFor(ctx, j.loc, j.from, j.to); err != nil {
+	if j.books, err = b.versionsFor(ctx, j.loc); err != nil {
 		return false, err
 	}
-	book, err := b.chooseBook(ctx, j)
+	spans, err := b.chooseBooks(ctx, j)
 	if _, ok := errors.AsType[*invoicing.Error](err); ok {
 		if active, failed := b.activeBefore(ctx, j, j.to); failed != nil || active {
 			return false, cmp.Or(failed, err)
 		}
 		// An idle customer can still have earlier months to settle.
+		var book *cretov1.PriceBook
 		if book, err = b.lastBook(ctx, j); book == nil && err == nil {
 			j.stateGap(j.span.lost)
 			return true, b.skip(j)
+		} else if err == nil {
+			spans, err = b.issuable(j, []planSpan{{j.from, book.GetId()}})
 		}
 	}
 	if err != nil {
 		return false, err
 	}
-	// One invoice has one book. It can start later than the month if nothing is left to bill before.
-	if start := book.GetEffectiveNs(); start > j.from && !covers(issued, j.from, start) {
+	// The first book can start later than the month if nothing is left to bill before.
+	if start := spans[0].from; start > j.from && !covers(issued, j.from, start) {
 		if active, err := b.activeBefore(ctx, j, start); err != nil || active {
 			return false, cmp.Or(err, problem(invoicing.NoBook,
 				"price book %q takes effect at %s, within the period: make it effective at the period's start, or first issue an interim invoice (invoice make --interim --from %s --to %[2]s)",
-				book.GetId(), formatTime(start), formatTime(j.from)))
+				spans[0].version.GetId(), formatTime(start), formatTime(j.from)))
 		}
 		if j.from = start; b.includeIssued && covers(issued, j.from, j.to) {
 			return true, nil
@@ -257,8 +260,10 @@ func (b *batch) setBook(ctx context.Context, j *job, issued []*cretov1.Invoice) 
 			return false, err
 		}
 	}
-	j.request.Book, err = b.book(nhi.Digest(book.GetSha256()))
-	return false, err
+	if j.request.Book, j.request.Prices, err = b.loadPrices(spans, j.from); err != nil {
+		return false, err
+	}
+	return false, b.setSubscribed(ctx, j.customer.ID, j.loc, j.request.Prices, j.to)
 }
 
 // skip reports that the customer has nothing to bill.

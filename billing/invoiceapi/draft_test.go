@@ -189,13 +189,15 @@ func TestBookChoice(t *testing.T) {
 		}
 	}
 
-	// A new version within the month prices no usage from before it.
+	// A new version within the month prices no usage from before it, with or without an interim invoice.
 	w.activate(other("standard", "2026-01-10", "1"))
 	w.Now = day(1, 15)
 	w.use(acme, "tokens", 7)
 	w.use(late, "tokens", 3)
 	w.Now = day(2, 3)
-	wantRefusal(acme, "takes effect at 2026-01-10T00:00:00Z, within the period")
+	if inv := w.preview(acme, "2026-01"); inv.Net != "12.00" {
+		t.Errorf("got net %s, want 12.00", inv.Net)
+	}
 	if inv := w.issue(late, "2026-01"); inv.Net != "3.00" || w.issue(late, "2026-01").Details != inv.Details {
 		t.Errorf("got net %s, want 3.00 and the same invoice on a retry", inv.Net)
 	}

@@ -1,7 +1,6 @@
 package invoiceapi
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"encoding/binary"
@@ -96,10 +95,7 @@ func (p *prover) begin(ctx context.Context, position int, inv *invoice.Invoice, 
 	if _, _, known := customer.LookupCustomer(p.view, who, versions.Latest); err != nil || !known {
 		return nil, problem(invoicing.UnknownName, "customer %q does not exist", inv.Terms.Customer)
 	}
-	if p.packed[src.Book] == nil {
-		p.packed[src.Book] = p.parsed.pack(src.Book)
-	}
-	header := &invoicing.EvidenceHeader{Book: p.packed[src.Book], Zone: p.tenant.Zone, Issued: inv.Details.Number != ""}
+	header := &invoicing.EvidenceHeader{Book: p.pack(src.Book), Zone: p.tenant.Zone, Issued: inv.Details.Number != ""}
 	end := p.published
 	if header.Issued {
 		record, err := p.record(ctx, inv.Details.Number)
@@ -111,10 +107,17 @@ func (p *prover) begin(ctx context.Context, position int, inv *invoice.Invoice, 
 		}
 	}
 	f := &evidenceFile{position: position, reader: log.reader}
-	if err := p.addRestated(ctx, f.reader, header, inv, end); err != nil {
+	books, err := p.addRestated(ctx, f.reader, header, inv, end)
+	if err != nil {
 		return nil, err
 	}
-	records, zones, err := p.records(ctx, who, invoice.Meters(src.Book), end)
+	packed := []*price.Book{src.Book}
+	for _, b := range appendBooks(books, inv.Terms) {
+		if !slices.Contains(packed, b) {
+			packed, header.Books = append(packed, b), append(header.Books, p.pack(b))
+		}
+	}
+	records, zones, err := p.records(ctx, who, invoice.Meters(invoice.AllCharges(src.Book, inv.Terms)), end)
 	if err != nil {
 		return nil, err
 	}
@@ -147,11 +150,24 @@ func (p *prover) begin(ctx context.Context, position int, inv *invoice.Invoice, 
 	return f, p.flush(f, false)
 }
 
+func (p *prover) pack(book *price.Book) []byte {
+	if p.packed[book] == nil {
+		p.packed[book] = p.parsed.pack(book)
+	}
+	return p.packed[book]
+}
+
+func appendBooks(books []*price.Book, t *invoice.Terms) []*price.Book {
+	for _, x := range t.Prices {
+		books = append(books, x.Content)
+	}
+	return books
+}
+
 // addRestated selects the leaves of the months that an invoice restates, unless some are gone, and the
-// reversals before end that its terms name.
-func (p *prover) addRestated(ctx context.Context, r *reader, header *invoicing.EvidenceHeader, inv *invoice.Invoice, end uint64) error {
+// reversals before end that its terms name. It returns the books of those months.
+func (p *prover) addRestated(ctx context.Context, r *reader, header *invoicing.EvidenceHeader, inv *invoice.Invoice, end uint64) (books []*price.Book, err error) {
 	var more reader
-	var books [][]byte
 	var reversed []uint64
 	complete := len(inv.Terms.Restated) > 0
 	for _, x := range inv.Terms.Restated {
@@ -165,21 +181,22 @@ func (p *prover) addRestated(ctx context.Context, r *reader, header *invoicing.E
 			complete = false
 			break
 		} else if err != nil {
-			return err
+			return nil, err
 		}
 		more.ranges, more.extra = append(more.ranges, log.reader.ranges...), append(more.extra, log.reader.extra...)
 		reversed = append(reversed, x.Terms.Reversed...)
-		if packed := p.parsed.pack(src.Book); x.Book.SHA256 != inv.Book.SHA256 && !slices.ContainsFunc(books, func(b []byte) bool { return bytes.Equal(b, packed) }) {
-			books = append(books, packed)
+		if x.Book != inv.Book {
+			books = append(books, src.Book)
 		}
+		books = appendBooks(books, x.Terms)
 	}
 	if !complete {
 		more, books, reversed = reader{}, nil, nil
 	}
-	header.Restated, header.Books = complete, books
+	header.Restated = complete
 	r.ranges, r.extra = append(r.ranges, more.ranges...), append(r.extra, more.extra...)
 	if reversed = append(reversed, inv.Terms.Reversed...); len(reversed) == 0 {
-		return nil
+		return books, nil
 	}
 	slices.Sort(reversed)
 	all, err := p.takenBack(ctx)
@@ -188,7 +205,7 @@ func (p *prover) addRestated(ctx context.Context, r *reader, header *invoicing.E
 			r.extra = append(r.extra, x.index)
 		}
 	}
-	return err
+	return books, err
 }
 
 // records returns the leaves before end that determine a customer's terms, and the time zones that

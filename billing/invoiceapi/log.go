@@ -88,7 +88,10 @@ func (s *session) logOf(ctx context.Context, inv *invoice.Invoice, src *invoicin
 			return nil, err
 		}
 	}
-	draft := invoice.NewDraft(src.Book)
+	if err := inv.Terms.LoadBooks(s.bookOf); err != nil {
+		return nil, err
+	}
+	draft := invoice.NewDraft(invoice.AllCharges(src.Book, inv.Terms))
 	if err := draft.Define(inv.Meters); err != nil {
 		return nil, problem(invoicing.Invalid, "%w", err)
 	}

@@ -8,13 +8,11 @@ import (
 
 	"github.com/creto-systems/creto/billing/invoice"
 	"github.com/creto-systems/creto/billing/invoicing"
-	"github.com/creto-systems/creto/billing/stripe"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/aggregate"
 	"github.com/creto-systems/creto/meter/customer"
 	"github.com/creto-systems/creto/meter/price"
 	"github.com/creto-systems/creto/meter/versions"
-	"github.com/creto-systems/creto/nhi"
 )
 
 // basis is the facts and rules with which a stretch is computed.
@@ -68,14 +66,15 @@ func (r *restater) compute(ctx context.Context, x *stretch, b *basis, funds []in
 	if err != nil {
 		return nil, err
 	}
-	t := &invoice.Terms{Customer: r.customer.String(), Funds: funds, Shifts: shifts}
-	book, meters, err := r.prices(ctx, x, p)
-	if err != nil || book == nil {
+	rates, err := r.ratesOf(ctx, x, p)
+	if err != nil || rates.book == nil {
 		return nil, err
 	}
+	t := &invoice.Terms{Customer: r.customer.String(), Funds: funds, Shifts: shifts, Prices: rates.prices}
+	book, meters := rates.book, rates.meters
 	header := &verify.CompletenessHeader{Tenant: r.tenant.ID, From: x.period, To: x.to, A: p.first, B: p.end}
 	log := &indexedLog{s: r.session, span: p, header: header, customer: r.customer}
-	sources, err := invoicing.SourcesOf(ctx, log, book, meters)
+	sources, err := invoicing.SourcesOf(ctx, log, invoice.AllCharges(book, t), meters)
 	if err == nil {
 		t.Usage, err = b.usage(ctx, sources, x.doc)
 	}
@@ -94,7 +93,7 @@ func (r *restater) compute(ctx context.Context, x *stretch, b *basis, funds []in
 	if x.doc != nil {
 		t.Interim, t.Discounts, t.Fees = x.doc.Terms.Interim, x.doc.Terms.Discounts, append(t.Fees, invoicing.ExtraFees(x.doc)...)
 	}
-	draft := invoice.NewDraft(book)
+	draft := invoice.NewDraft(invoice.AllCharges(book, t))
 	if err := draft.Define(meters); err != nil {
 		return nil, problem(invoicing.Invalid, "%w", err)
 	}
@@ -102,66 +101,6 @@ func (r *restater) compute(ctx context.Context, x *stretch, b *basis, funds []in
 		return nil, err
 	}
 	return invoicing.Compute(ctx, log, book, meters, t)
-}
-
-// prices returns the book and the meters of a stretch. An invoice keeps its own. The book is nil for
-// a month without an invoice that has nothing to bill, that Stripe has billed, or that is before the
-// book's first version.
-func (r *restater) prices(ctx context.Context, x *stretch, p *span) (*price.Book, []aggregate.Meter, error) {
-	if x.record != nil {
-		if r.lostSinceIssue(x.doc, p) {
-			return nil, nil, problem(invoicing.ArchiveLoss, "the archive has lost events %s", p.lost)
-		}
-		book, err := r.book(nhi.Digest(x.record.GetBook()))
-		return book, x.doc.Meters, err
-	}
-	r.missed.add(p.lost)
-	if len(p.origins[r.customer]) == 0 && !r.isSubscribed(x.from, x.to) && !x.last.restated {
-		return nil, nil, nil
-	}
-	if x.last.restated {
-		hash, err := parseHash(x.last.book.SHA256)
-		if err != nil {
-			return nil, nil, err
-		}
-		book, err := r.book(hash)
-		return book, x.last.meters, err
-	}
-	if stripe.Exported(r.view, r.customer, p.first, p.end) {
-		r.warn(invoicing.Notice, "%s has no invoice and is not billed, because its usage was exported to Stripe", r.describe(x))
-		return nil, nil, nil
-	}
-	ids, err := r.planBooks(ctx, r.customer, x.from, x.to)
-	if err != nil {
-		return nil, nil, err
-	}
-	books, err := r.versionsFor(ctx, r.loc, x.from, x.to)
-	if err != nil {
-		return nil, nil, err
-	}
-	id := r.req.GetBookId()
-	if len(ids) == 1 {
-		id = ids[0]
-	}
-	version := books.until(id, x.to)
-	if version == nil {
-		r.warn(invoicing.Notice, "%s has no invoice and is not billed, because price book %q starts later", r.describe(x), id)
-		return nil, nil, nil
-	}
-	start := max(version.GetEffectiveNs(), x.from)
-	end, err := r.snap.IndexAt(r.tenant.Slot, start)
-	if err != nil {
-		return nil, nil, err
-	}
-	if len(ids) > 1 || start > x.from && (p.hasUsage(p.origins[r.customer], end) || r.isSubscribed(x.from, start)) {
-		return nil, nil, problem(invoicing.NoBook, "no single version of a price book covers it; bill it first, with `creto invoice run --period MONTH`")
-	}
-	book, err := r.book(nhi.Digest(version.GetSha256()))
-	if err != nil {
-		return nil, nil, err
-	}
-	meters, err := r.definitions(ctx, book, x.period, x.to)
-	return book, meters, err
 }
 
 // addPlans adds the fees and included units of a stretch to its terms.

@@ -3,7 +3,6 @@ package invoiceapi
 import (
 	"cmp"
 	"context"
-	"encoding/hex"
 	"errors"
 	"maps"
 	"slices"
@@ -12,9 +11,7 @@ import (
 
 	"github.com/creto-systems/creto/billing/invoice"
 	"github.com/creto-systems/creto/billing/invoicing"
-	"github.com/creto-systems/creto/meter/aggregate"
 	"github.com/creto-systems/creto/meter/price"
-	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
@@ -27,8 +24,7 @@ type statement struct {
 	unpriced []invoice.Unknown
 
 	restated bool // by a later invoice, which has these prices
-	book     invoice.BookRef
-	meters   []aggregate.Meter
+	rates    statedRates
 }
 
 // ownStatement returns what an invoice says about its own time.
@@ -51,14 +47,6 @@ func ownStatement(doc *invoice.Invoice) statement {
 func number(text string) price.Decimal {
 	n, _ := price.ParseAmount(text) // an invoice with an invalid one does not verify
 	return n
-}
-
-func parseHash(text string) (hash nhi.Digest, err error) {
-	raw, err := hex.DecodeString(text)
-	if err != nil || len(raw) != len(hash) {
-		return hash, problem(invoicing.Invalid, "%q is not the hash of a price book", text)
-	}
-	return nhi.Digest(raw), nil
 }
 
 // carry has by how much each fund differs from what the invoices say, after the stretches so far.
@@ -185,9 +173,9 @@ func (r *restater) readStatements(ctx context.Context, list []*stretch, open []i
 		if x.last = x.own; x.record == nil {
 			x.last = untouchedFunds(next)
 		}
-		r.eachRestatement(x, func(y *invoice.Restatement) {
+		r.eachRestatement(x, func(on *invoice.Invoice, y *invoice.Restatement) {
 			if y.Terms != nil && y.Invoice == x.record.GetNumber() && y.From.UnixNano() == x.from && y.To.UnixNano() == x.to && len(y.Balances) == len(y.Terms.Funds) {
-				x.last = statement{y.Owed, y.Terms.Funds, y.Terms.Shifts, y.Balances, append(slices.Clip(x.last.unpriced), y.Unpriced...), true, y.Book, y.Meters}
+				x.last = statement{y.Owed, y.Terms.Funds, y.Terms.Shifts, y.Balances, append(slices.Clip(x.last.unpriced), y.Unpriced...), true, ratesOn(on, y.Inputs(on.Tenant))}
 			}
 		})
 		next = x.last
@@ -209,7 +197,7 @@ func untouchedFunds(next statement) statement {
 
 // eachRestatement calls fn with what the invoices that were read have restated of a stretch, in the
 // order of their issue. A difference that was left no longer counts once the time has a new invoice.
-func (r *restater) eachRestatement(x *stretch, fn func(*invoice.Restatement)) {
+func (r *restater) eachRestatement(x *stretch, fn func(on *invoice.Invoice, y *invoice.Restatement)) {
 	byIssue := func(a, b *cretov1.Invoice) int { return cmp.Compare(a.GetIssuedIndex(), b.GetIssuedIndex()) }
 	for _, record := range slices.SortedFunc(slices.Values(r.issued), byIssue) {
 		doc := r.docs[record.GetNumber()]
@@ -219,7 +207,7 @@ func (r *restater) eachRestatement(x *stretch, fn func(*invoice.Restatement)) {
 		replaced := x == &r.own || record.GetIssuedIndex() < x.record.GetIssuedIndex()
 		for i, y := range doc.Terms.Restated {
 			if from := y.From.UnixNano(); x.overlaps(from, from+1) && !(y.Left && replaced) {
-				fn(&doc.Terms.Restated[i])
+				fn(doc, &doc.Terms.Restated[i])
 			}
 		}
 	}
@@ -228,7 +216,7 @@ func (r *restater) eachRestatement(x *stretch, fn func(*invoice.Restatement)) {
 // billedLater returns what invoices have billed for a stretch besides the items and fees of its own.
 func (r *restater) billedLater(x *stretch) (sum price.Decimal, err error) {
 	sum, err = r.correctionsOfVoid(x)
-	r.eachRestatement(x, func(y *invoice.Restatement) { sum = sum.Add(y.Difference()) })
+	r.eachRestatement(x, func(_ *invoice.Invoice, y *invoice.Restatement) { sum = sum.Add(y.Difference()) })
 	return sum, err
 }
 

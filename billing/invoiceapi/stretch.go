@@ -244,7 +244,7 @@ func (r *restater) touch(ctx context.Context, list []*stretch) error {
 			mark(last.period, last.to, "")
 		}
 	}
-	r.touchSubscribed(list, known.subscriptions)
+	r.touchSubscribed(ctx, list, known.subscriptions)
 	if err := r.touchReassigned(list, known.payers); err != nil {
 		return err
 	}
@@ -279,8 +279,8 @@ func (r *restater) isContinued(record *cretov1.Invoice) bool {
 	return invoicing.IsContinued(record, r.issued, r.loc) || r.own.continues() && r.own.from == record.GetToNs()
 }
 
-// touchSubscribed marks the stretches whose fees, included units or trials have changed since an index.
-func (r *restater) touchSubscribed(list []*stretch, since uint64) {
+// touchSubscribed marks the stretches whose fees, included units, trials or books have changed since an index.
+func (r *restater) touchSubscribed(ctx context.Context, list []*stretch, since uint64) {
 	var changed uint64
 	for _, id := range r.subscriptions {
 		_, index, _ := customer.InForce(r.view, id, versions.Latest, billing.Forever)
@@ -292,7 +292,7 @@ func (r *restater) touchSubscribed(list []*stretch, since uint64) {
 		if doc := r.docs[x.record.GetNumber()]; x.record != nil && doc == nil {
 			known = max(known, x.record.GetIssuedIndex())
 		}
-		if changed >= known && len(r.subscriptions) > 0 && !r.sameSubscriptions(pastSubscriptions(r.view, known), x) {
+		if changed >= known && len(r.subscriptions) > 0 && !(r.sameSubscriptions(pastSubscriptions(r.view, known), x) && r.sameBooks(ctx, x, known)) {
 			x.touch(causeSubscription)
 		}
 	}

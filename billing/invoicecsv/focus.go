@@ -37,6 +37,8 @@ const (
 
 // A charge is what differs between the rows of one invoice.
 type charge struct {
+	book string // empty: the invoice's
+
 	category, class      string
 	description, service string
 	sku                  string
@@ -79,7 +81,7 @@ func WriteFOCUS(w io.Writer, inv *invoice.Invoice) error {
 			c.billed, c.effective, c.billed, c.billed, text(inv.Currency),
 			start, end, from, to,
 			c.category, text(c.description), text(inv.Details.Number), text(issuer), text(c.service), text(c.sku), text(c.share.Account),
-			consumed, text(consumedUnit), c.quantity, text(c.unit), text(c.share.Agent), text(c.share.Link), text(inv.Book.SHA256),
+			consumed, text(consumedUnit), c.quantity, text(c.unit), text(c.share.Agent), text(c.share.Link), text(cmp.Or(c.book, inv.Book.SHA256)),
 			text(account), text(buyer), c.class, text(provider), text(provider), serviceCategory(c.service),
 			text(c.sku), text(c.share.Account),
 		})
@@ -150,7 +152,7 @@ func (d *dataset) addUsage() {
 			d.number(i.Charge, s.Units)
 			d.add(charge{
 				category: usage, description: i.Charge, sku: i.Charge, service: i.Meter,
-				billed: s.Amount, quantity: s.Units, unit: cmp.Or(i.Unit, i.Meter), share: s,
+				billed: s.Amount, quantity: s.Units, unit: cmp.Or(i.Unit, i.Meter), share: s, book: i.Book,
 			})
 		}
 	}

@@ -61,11 +61,11 @@ func StateAllowances(t *invoice.Terms, book *price.Book, meters []aggregate.Mete
 	if len(own)+len(billed) == 0 {
 		return nil
 	}
-	draft, err := newDraft(book, meters, nil)
+	draft, err := newDraft(invoice.AllCharges(book, t), meters, nil)
 	if err != nil {
 		return err
 	}
-	t.Allowances = neededAllowances(draft, own, t.Included, from, to)
+	t.Allowances = neededAllowances(draft, own, replacing(t, t.Included), from, to)
 	t.Included = withoutMeters(t.Included, t.Allowances)
 	allowanceList{billed: billed}.setBilled(t, draft, from, until)
 	return nil
@@ -83,10 +83,18 @@ func (l allowanceList) setBilled(t *invoice.Terms, draft *invoice.Draft, from, u
 	}
 	if len(t.Billed.Allowances) == 0 {
 		billed := *t.Billed
-		billed.Allowances = neededAllowances(draft, l.billed, billed.Included, from, until)
+		billed.Allowances = neededAllowances(draft, l.billed, replacing(t, billed.Included), from, until)
 		billed.Included = withoutMeters(slices.Clone(billed.Included), billed.Allowances)
 		t.Billed = &billed
 	}
+}
+
+// replacing returns the included units that may stand for allowances. Several books share only allowances.
+func replacing(t *invoice.Terms, included []invoice.Included) []invoice.Included {
+	if len(t.Prices) > 0 {
+		return nil
+	}
+	return included
 }
 
 // neededAllowances returns the allowances of [from, to) that included units cannot stand for.

@@ -133,9 +133,17 @@ func (s *Service) BookStatus(ctx context.Context, inv *invoice.Invoice) (string,
 	if err != nil {
 		return "", err
 	}
+	prices, err := bookSpans(inv.Terms)
+	if err != nil {
+		return "", err
+	}
 	var problem string
 	err = s.call(ctx, func(ctx context.Context, cl Client) (err error) {
-		problem, err = bookProblem(ctx, cl, ref, inv.Terms)
+		for _, use := range billing.BookUses(&kind.InvoiceBody{Book: ref.book, From: ref.from, To: ref.to, Prices: prices}) {
+			if problem, err = bookProblem(ctx, cl, invoiceRef{ref.tenant, use.Book, use.From, use.To}, inv.Terms); problem != "" || err != nil {
+				break
+			}
+		}
 		return err
 	})
 	switch {

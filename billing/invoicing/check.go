@@ -58,6 +58,9 @@ func (s *Service) Check(ctx context.Context, src Source, earlier []Source) (*Che
 	if err := checkPeriod(given, src.Log); err != nil {
 		return nil, err
 	}
+	if err := s.loadBooks(ctx, src.Log.Header().Tenant, given.Terms, src.books()); err != nil {
+		return nil, err
+	}
 	log := &recordingLog{Log: src.Log}
 	inv, err := compute(ctx, log, src.Book, given.Meters, taxes, given.Terms)
 	if err != nil {
@@ -69,7 +72,7 @@ func (s *Service) Check(ctx context.Context, src Source, earlier []Source) (*Che
 		return nil, newError(AmountMismatch, "the invoice is wrong: %s", d)
 	}
 	var done checked
-	if done.meters, err = s.checkMeters(ctx, src.Log, src.Book, inv); err != nil {
+	if done.meters, err = s.checkMeters(ctx, src.Log, invoice.AllCharges(src.Book, inv.Terms), inv); err != nil {
 		return nil, err
 	}
 	past := log.history
@@ -111,7 +114,7 @@ func (s *Service) Check(ctx context.Context, src Source, earlier []Source) (*Che
 	if credit := given.Details.Credit; credit != "" && !onLedger {
 		r.Unverified = append(r.Unverified, "that credit has paid "+credit+" of the total")
 	}
-	if src.Book.Approval == price.OnePerson {
+	if slices.ContainsFunc(inv.Books(), func(b invoice.BookRef) bool { return b.Approval == price.OnePerson }) {
 		r.Unverified = append(r.Unverified, "that a second person approved the prices: the book has one-person pricing")
 	}
 	return r, nil
@@ -147,6 +150,7 @@ func (c *checked) unverified(inv *invoice.Invoice) (list []string) {
 		note(c.aboutIncluded != "", "%s", c.aboutIncluded)
 		note(slices.ContainsFunc(t.Allowances, func(a invoice.Allowance) bool { return ref.from > a.From.UnixNano() }),
 			"how many included units were used before the period")
+		note(len(t.Prices) > 0, "when each price book applies to the customer")
 		note(t.Opening != nil, "the levels of recurring meters at the start of the period")
 		note(t.Billed != nil, "the part of the period that was billed before")
 		note(len(t.Discounts) > 0, "discounts")

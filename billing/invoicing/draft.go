@@ -20,7 +20,8 @@ import (
 type DraftRequest struct {
 	Log     Log
 	Book    *price.Book
-	Details invoice.Details // Buyer defaults to the customer's name, address and tax ID
+	Prices  []invoice.Pricing // see invoice.Terms; needs a customer
+	Details invoice.Details   // Buyer defaults to the customer's name, address and tax ID
 	Taxes   []price.Tax
 	TaxHook TaxHook
 	// OnePeriod treats the log as one billing period even if it spans several months.
@@ -34,6 +35,10 @@ type DraftRequest struct {
 	Interim       bool // the billing period continues after this invoice
 	LeaveReversed bool // bill and refund nothing for earlier months
 	LeaveLost     bool // the cluster bills without the events that its archive has lost
+}
+
+func (req *DraftRequest) allCharges() *price.Book {
+	return invoice.AllCharges(req.Book, &invoice.Terms{Prices: req.Prices})
 }
 
 // TaxHook returns additional taxes for a computed invoice.
@@ -74,7 +79,7 @@ func (s *Service) Draft(ctx context.Context, req DraftRequest) (*invoice.Invoice
 // Prepare is the first step of Draft, for callers that read the log once for many invoices. It
 // collects the terms and returns a draft, to which the caller adds leaves before calling Finish.
 func (s *Service) Prepare(ctx context.Context, req *DraftRequest) (*invoice.Draft, error) {
-	meters, err := s.fetchMeters(ctx, req.Log, req.Book, nil)
+	meters, err := s.fetchMeters(ctx, req.Log, req.allCharges(), nil)
 	if err != nil {
 		return nil, err
 	}
@@ -118,7 +123,7 @@ func (s *Service) Finish(ctx context.Context, req *DraftRequest, draft *invoice.
 	if err := req.TaxHook.Apply(ctx, inv, req.Book); err != nil {
 		return nil, err
 	}
-	quantities := s.Quantities(ctx, inv, req.Book)
+	quantities := s.Quantities(ctx, inv, req.allCharges())
 	for _, u := range allUnpriced(inv) {
 		why := "no charge in the price book matches it"
 		if name := u.NotRecorded(); name != "" {

@@ -42,7 +42,7 @@ type EvidenceHeader struct {
 	Zone  string            `cbor:"4,keyasint"`
 	Rules map[string][]byte `cbor:"5,keyasint,omitempty"`
 	// Restated says that the file has the events of the months that the invoice restates. Books has
-	// their price books other than Book, in the same form.
+	// the other price books of the invoice and of those months, in the form of Book.
 	Restated bool     `cbor:"6,keyasint,omitempty"`
 	Books    [][]byte `cbor:"7,keyasint,omitempty"`
 }

@@ -92,7 +92,7 @@ func (l *recordingLog) Verify(ctx context.Context, visit func(*verify.Leaf, []by
 // check fails if an invoice's terms contradict the records, and notes which terms they confirm.
 func (h *history) check(ctx context.Context, inv *invoice.Invoice, src Source, done *checked) error {
 	period := src.Log.Header()
-	confirmed, err := h.checkMeters(inv, invoice.Meters(src.Book), period)
+	confirmed, err := h.checkMeters(inv, invoice.Meters(invoice.AllCharges(src.Book, inv.Terms)), period)
 	if done.meters = done.meters || confirmed; err != nil || inv.Terms == nil {
 		return err
 	}

@@ -243,9 +243,13 @@ func issueBody(inv *invoice.Invoice) (*kind.InvoiceBody, error) {
 	if err != nil {
 		return nil, newError(Invalid, "total of the invoice: %w", err)
 	}
+	prices, err := bookSpans(inv.Terms)
+	if err != nil {
+		return nil, err
+	}
 	return &kind.InvoiceBody{
 		SHA256: inv.Hash(), Customer: customer, From: ref.from, To: ref.to, First: inv.Log.First, End: inv.Log.End, Book: ref.book, Currency: inv.Currency, Total: total,
-		Funds: funds, Interim: inv.Terms.Interim, Refund: refund,
+		Funds: funds, Interim: inv.Terms.Interim, Refund: refund, Prices: prices,
 	}, nil
 }
 

@@ -22,7 +22,7 @@ func SetOpening(ctx context.Context, log Log, book *price.Book, meters []aggrega
 // opening computes the state of a book's recurring meters at the start of a log. It returns nil if
 // the book prices none. terms is nil for an invoice of the whole tenant.
 func opening(ctx context.Context, log Log, book *price.Book, meters []aggregate.Meter, terms *invoice.Terms) (*invoice.Opening, error) {
-	if !invoice.Recurring(book, meters) {
+	if !invoice.Recurring(invoice.AllCharges(book, terms), meters) {
 		return nil, nil
 	}
 	carry, err := invoice.NewCarry(book, meters, terms, time.Unix(0, log.Header().From))

@@ -115,7 +115,9 @@ func (r *replica) apply(rec record) error {
 		if err != nil || b.Customer != r.customer || len(b.Funds) == 0 {
 			return err
 		}
-		r.write(versions.Table[billing.Book](billing.TableBook).Put(b.Book[:], 0, &billing.Book{Currency: b.Currency, Activated: 1}))
+		for _, use := range billing.BookUses(b) {
+			r.write(versions.Table[billing.Book](billing.TableBook).Put(use.Book[:], 0, &billing.Book{Currency: b.Currency, Activated: 1}))
+		}
 	case kind.InvoiceVoid:
 		b, err := kind.DecodeMoveBody(body)
 		if err != nil {

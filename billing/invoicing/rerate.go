@@ -27,15 +27,19 @@ func (s *Service) Rerate(ctx context.Context, req Source) (*Correction, error) {
 	if err := checkPeriod(given, req.Log); err != nil {
 		return nil, err
 	}
-	meters, err := s.fetchMeters(ctx, req.Log, req.Book, given.Meters)
-	if err != nil {
-		return nil, err
-	}
 	terms, err := s.ratedByPeriods(ctx, req, given.Terms)
 	if err != nil {
 		return nil, err
 	}
-	rerated, err := compute(ctx, req.Log, req.Book, meters, taxes, terms)
+	terms, last, err := s.withBook(ctx, req, terms)
+	if err != nil {
+		return nil, err
+	}
+	meters, err := s.fetchMeters(ctx, req.Log, invoice.AllCharges(last, terms), given.Meters)
+	if err != nil {
+		return nil, err
+	}
+	rerated, err := compute(ctx, req.Log, last, meters, taxes, terms)
 	if err != nil {
 		return nil, err
 	}
@@ -46,7 +50,7 @@ func (s *Service) Rerate(ctx context.Context, req Source) (*Correction, error) {
 	if err != nil {
 		return nil, newError(Invalid, "%w", err)
 	}
-	c := &Correction{BookSHA256: rerated.Book.SHA256, Changes: changes}
+	c := &Correction{BookSHA256: invoice.RefOf(req.Book).SHA256, Changes: changes}
 	net, total := changes[len(changes)-2], changes[len(changes)-1]
 	if excess, overbilled := strings.CutPrefix(total.Difference, "-"); overbilled {
 		c.Credit = price.MustParse(excess).String()

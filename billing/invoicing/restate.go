@@ -99,6 +99,9 @@ func (e *Evidence) checkRestatement(ctx context.Context, inv *invoice.Invoice, r
 	if err := e.history.checkReversed(r.Terms); err != nil {
 		return err
 	}
+	if err := New(Config{}).loadBooks(ctx, period.Tenant, r.Terms, e.books); err != nil {
+		return badEvidence(err)
+	}
 	log := *e
 	log.period = period
 	got, err := Compute(ctx, &log, e.books[i], r.Meters, r.Terms)

@@ -41,6 +41,7 @@ type Source struct {
 	Invoice *invoice.Invoice
 	Log     Log
 	Book    *price.Book
+	Books   []*price.Book // the others in its terms, unless the evidence or the cluster has them
 }
 
 // Config holds the dependencies of a Service.

@@ -45,7 +45,7 @@ func testSource(t *testing.T) Source {
 	if err != nil || inv.Total != "11.90" {
 		t.Fatalf("Draft = %+v, %v; want a total of 11.90", inv, err)
 	}
-	return Source{inv, fakeLog{}, book}
+	return Source{Invoice: inv, Log: fakeLog{}, Book: book}
 }
 
 func wantCode(t *testing.T, err error, code Code) {

@@ -29,11 +29,11 @@ const maxSources = 1000
 func (s *Service) fetchTerms(ctx context.Context, req *DraftRequest, meters []aggregate.Meter) (*invoice.Terms, error) {
 	customer, book := *req.Customer, req.Book
 	h := req.Log.Header()
-	used, err := SourcesOf(ctx, req.Log, book, meters)
+	used, err := SourcesOf(ctx, req.Log, req.allCharges(), meters)
 	if err != nil {
 		return nil, err
 	}
-	t := &invoice.Terms{Customer: customer.String(), Usage: []invoice.Source{}, Interim: req.Interim}
+	t := &invoice.Terms{Customer: customer.String(), Usage: []invoice.Source{}, Interim: req.Interim, Prices: req.Prices}
 	return t, s.call(ctx, func(ctx context.Context, cl Client) error {
 		r, err := cretov1.NewCustomerServiceClient(cl).GetCustomer(ctx, &cretov1.GetCustomerRequest{Tenant: h.Tenant[:], Id: customer[:]})
 		if err != nil {
@@ -211,7 +211,7 @@ func (s *Service) addFees(ctx context.Context, cl grpc.ClientConnInterface, h *v
 			return err
 		}
 		t.Subscribed = t.Subscribed || len(r.GetBook()) > 0
-		if b := r.GetBook(); len(b) > 0 && book != nil && !isVersionOf(ctx, cl, h.Tenant, b, book) {
+		if b := r.GetBook(); len(b) > 0 && book != nil && len(t.Prices) == 0 && !isVersionOf(ctx, cl, h.Tenant, b, book) {
 			s.warn(Notice, "plan %s uses a different price book, %x", sub.GetPlan(), b)
 		}
 		for _, q := range r.GetIncluded() {

@@ -147,6 +147,15 @@ func DecodeUsageBody(body []byte) (*UsageBody, error) {
 
 // DecodeNumber parses and checks the body of KindNumber.
 func DecodeNumber(body []byte) (*billing.Lost, error) {
+	var level8 struct { // a lost invoice has no later fields, so every level reads the body alike
+		Number  string                  `cbor:"1,keyasint"`
+		Issued  int64                   `cbor:"2,keyasint,omitzero"`
+		Invoice *kind.Level8InvoiceBody `cbor:"3,keyasint,omitempty"`
+		Credit  *kind.CreditNoteBody    `cbor:"4,keyasint,omitempty"`
+	}
+	if err := canon.Unmarshal(body, &level8); err != nil {
+		return nil, err
+	}
 	b := new(billing.Lost)
 	if err := canon.Unmarshal(body, b); err != nil {
 		return nil, err

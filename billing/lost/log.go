@@ -214,7 +214,7 @@ func DocumentOf(leaf *verify.Leaf, body, detail []byte) (_ *billing.Lost, err er
 		return DecodeNumber(body)
 	case kind.InvoiceIssue:
 		if document.Invoice, err = kind.DecodeInvoiceBody(body); err == nil {
-			document.Invoice.Funds = nil
+			document.Invoice.Funds, document.Invoice.Prices = nil, nil
 		}
 	case kind.InvoiceCredit:
 		document.Credit, err = kind.DecodeCreditNoteBody(body)

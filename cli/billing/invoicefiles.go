@@ -60,8 +60,10 @@ func (l *logFile) Verify(ctx context.Context, visit func(*verify.Leaf, []byte) e
 // sourceFlags name the files that an invoice is computed from.
 type sourceFlags struct{ log, book string }
 
+const logUsage = "the period's log `file`, from creto ledger export --payloads"
+
 func (f *sourceFlags) register(c *cobra.Command) {
-	c.Flags().StringVar(&f.log, "log", "", "the period's log `file`, from creto ledger export --payloads")
+	c.Flags().StringVar(&f.log, "log", "", logUsage)
 	c.Flags().StringVar(&f.book, "book", "", "price book file, or the ID or hash of a stored book")
 }
 

@@ -29,7 +29,8 @@ func newInvoiceRerateCmd(env *cmdenv.Env) *cobra.Command {
 	var files sourceFlags
 	c := &cobra.Command{
 		Use: "rerate INVOICE", Short: "Reprice an invoice and compute the correction",
-		Long: `Price an invoice's usage with another book. Nothing is changed. The command prints how to settle the
+		Long: `Price an invoice's usage with another book. If the invoice has several, it replaces the version with
+the same ID and start, or else those with the same ID, or else all. Nothing is changed. The command prints how to settle the
 difference: a credit note if the invoice was too high, or a line on the next invoice if it was too
 low.`,
 		Example: "  creto invoice rerate november.json --log november.creto-complete --book corrected.yaml --trust trust.txt", Args: cmdenv.ExactArgs("INVOICE"),

@@ -7,20 +7,23 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
+	"github.com/creto-systems/creto/billing/invoice"
 	"github.com/creto-systems/creto/billing/invoicing"
 	"github.com/creto-systems/creto/cli/cmdenv"
 	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/ledger/verify"
+	"github.com/creto-systems/creto/meter/price"
 )
 
 func newInvoiceVerifyCmd(env *cmdenv.Env) *cobra.Command {
 	var files sourceFlags
 	var evidencePath string
-	var adjust []string
+	var adjust, books []string
 	c := &cobra.Command{
 		Use: "verify INVOICE", Short: "Recompute an invoice and report any difference",
 		Long: `Recompute an invoice from its evidence file, offline. The command checks that the ledger issued
@@ -39,6 +42,10 @@ release computed a wrong amount. Unchecked inputs do not change the exit code.`,
 		RunE: func(c *cobra.Command, args []string) (err error) {
 			var src invoicing.Source
 			var newerCluster bool // it can record usage that this release does not count
+			var others []*price.Book
+			if files.book, others, err = sortBooks(c.Context(), env, args[0], books); err != nil {
+				return err
+			}
 			if files.log == "" {
 				var file *evidenceFile
 				if src, file, err = readWithEvidence(env, args[0], evidencePath, files.book); err != nil {
@@ -55,6 +62,7 @@ release computed a wrong amount. Unchecked inputs do not change the exit code.`,
 				}
 				src.Log = levelNoter{src.Log, &newerCluster}
 			}
+			src.Books = others
 			earlier, closeEarlier, err := readEarlier(env, adjust, src.Book)
 			if err != nil {
 				return err
@@ -81,10 +89,37 @@ release computed a wrong amount. Unchecked inputs do not change the exit code.`,
 			return cmp.Or[error](env.PrintObject(view), &exit.Failure{Code: exit.Different, Err: wrong})
 		},
 	}
-	files.register(c)
+	c.Flags().StringVar(&files.log, "log", "", logUsage)
+	c.Flags().StringArrayVar(&books, "book", nil, "price book file, or the ID or hash of a stored book (repeatable, if the invoice has several)")
 	c.Flags().StringVar(&evidencePath, "evidence", "", "the invoice's evidence `file` (default: the .creto-invoice file beside it)")
 	c.Flags().StringArrayVar(&adjust, "adjust", nil, adjustUsage)
 	return cmdenv.NoDiscovery(c)
+}
+
+// sortBooks returns the value of --book that stands for an invoice's last book, and the books of the others.
+func sortBooks(ctx context.Context, env *cmdenv.Env, path string, values []string) (last string, others []*price.Book, err error) {
+	if len(values) == 0 {
+		return "", nil, nil
+	}
+	inv, err := readInvoice(path)
+	if err != nil || len(inv.Books()) == 1 {
+		return values[len(values)-1], nil, err
+	}
+	for _, value := range values {
+		book, err := env.LoadBook(ctx, value)
+		if err != nil {
+			return "", nil, err
+		}
+		switch ref := invoice.RefOf(book); {
+		case ref == inv.Book:
+			last = value
+		case slices.Contains(inv.Books(), ref):
+			others = append(others, book)
+		default:
+			return "", nil, invoiceError(&invoicing.Error{Code: invoicing.AmountMismatch, Err: fmt.Errorf("the invoice names other price books than %s; terms.prices has their hashes", value)})
+		}
+	}
+	return last, others, nil
 }
 
 // levelNoter is a log that records whether it comes from a newer cluster.

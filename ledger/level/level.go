@@ -226,4 +226,6 @@ const (
 	CustomerCredit = V9 // a negative total reduces the amount due on the customer's later invoices
 	TrialEnds      = V9 // trials and paused days cost nothing, and a plan of another length can start at once
 	CustomerDates  = V9 // a price book's date is midnight in the zone of the invoice's customer
+	UsagePrices    = V9 // an invoice has each price book that applies within its period
+	UsageTime      = V9 // an invoice counts usage at its sender's time
 )

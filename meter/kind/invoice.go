@@ -37,9 +37,36 @@ type InvoiceBody struct {
 	Currency string     `cbor:"8,keyasint"` // ISO 4217
 	Total    uint64     `cbor:"9,keyasint"` // in the currency's smallest unit
 	Series   string     `cbor:"10,keyasint,omitempty"`
-	Funds    []Drawdown `cbor:"11,keyasint,omitempty"` // one for each that the customer has open, ascending
-	Interim  bool       `cbor:"12,keyasint,omitempty"` // the next invoice goes on with the same billing period
-	Refund   bool       `cbor:"13,keyasint,omitempty"` // the total is owed to the customer
+	Funds    []Drawdown `cbor:"11,keyasint,omitempty"`                   // one for each that the customer has open, ascending
+	Interim  bool       `cbor:"12,keyasint,omitempty"`                   // the next invoice goes on with the same billing period
+	Refund   bool       `cbor:"13,keyasint,omitempty"`                   // the total is owed to the customer
+	Prices   []BookSpan `cbor:"14,keyasint,omitempty" json:",omitempty"` // in time order, if several books apply; the last has Book
+}
+
+// BookSpan is a time in which a price book applies. It ends where the next one begins.
+type BookSpan struct {
+	From int64      `cbor:"1,keyasint"` // ns
+	Book nhi.Digest `cbor:"2,keyasint"`
+}
+
+// MaxBookSpans is how many of them an invoice can have.
+const MaxBookSpans = 256
+
+// checkPrices refuses spans that do not cover the period in order.
+func (b *InvoiceBody) checkPrices() error {
+	n := len(b.Prices)
+	if n == 0 {
+		return nil
+	}
+	if n > MaxBookSpans || b.Prices[0].From > b.From || b.Prices[n-1].From >= b.To || b.Prices[n-1].Book != b.Book {
+		return invalid("prices", "are too many, do not cover the period, or do not end with its book")
+	}
+	for i, s := range b.Prices[1:] {
+		if s.From <= b.Prices[i].From {
+			return invalid("prices", "are not in time order")
+		}
+	}
+	return nil
 }
 
 // Encode returns the canonical body.
@@ -49,6 +76,24 @@ func (b InvoiceBody) Encode() ([]byte, error) { return encode(b, b.Check) }
 func DecodeInvoiceBody(body []byte) (*InvoiceBody, error) {
 	var b InvoiceBody
 	return &b, decode(body, &b, b.Check, "invoice")
+}
+
+// Level8InvoiceBody is InvoiceBody without the fields of level.UsagePrices. Below that level, Apply
+// decodes a body into it first, so that it returns the same errors as a binary of level 8.
+type Level8InvoiceBody struct {
+	SHA256   nhi.Digest `cbor:"1,keyasint"`
+	Customer nhi.ID     `cbor:"2,keyasint"`
+	From     int64      `cbor:"3,keyasint"`
+	To       int64      `cbor:"4,keyasint"`
+	First    uint64     `cbor:"5,keyasint"`
+	End      uint64     `cbor:"6,keyasint"`
+	Book     nhi.Digest `cbor:"7,keyasint"`
+	Currency string     `cbor:"8,keyasint"`
+	Total    uint64     `cbor:"9,keyasint"`
+	Series   string     `cbor:"10,keyasint,omitempty"`
+	Funds    []Drawdown `cbor:"11,keyasint,omitempty"`
+	Interim  bool       `cbor:"12,keyasint,omitempty"`
+	Refund   bool       `cbor:"13,keyasint,omitempty"`
 }
 
 // Check refuses what is out of bounds.
@@ -70,6 +115,9 @@ func (b *InvoiceBody) Check() error {
 		return invalid("total", "is out of range")
 	case !number(b.Series, MaxSeries):
 		return invalid("series", "is not of the form [A-Z0-9-]{0,16}")
+	}
+	if err := b.checkPrices(); err != nil {
+		return err
 	}
 	return checkDrawdowns(b.Funds)
 }

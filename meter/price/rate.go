@@ -58,7 +58,6 @@ func (b *Book) Price(c *Charge, use []Part, when Moment) (Bill, error) {
 	if len(use) == 0 && len(c.GroupBy) == 0 { // without usage there are no groups, and nothing is due for each
 		use = []Part{{}}
 	}
-	each := c.Commitment != nil && c.Commitment.Each
 	var total Decimal
 	for _, part := range use {
 		r.part = part.Name
@@ -67,7 +66,7 @@ func (b *Book) Price(c *Charge, use []Part, when Moment) (Bill, error) {
 			return Bill{}, err
 		}
 		amount = r.scale(amount)
-		if each {
+		if c.commitsEach() {
 			if amount, err = r.commit(amount); err != nil {
 				return Bill{}, err
 			}
@@ -75,17 +74,9 @@ func (b *Book) Price(c *Charge, use []Part, when Moment) (Bill, error) {
 		total = total.Add(amount)
 	}
 	r.part = ""
-	if !each {
-		var err error
-		if total, err = r.commit(total); err != nil {
-			return Bill{}, err
-		}
-	}
-	if c.Minimum != nil && when == Ended {
-		total = r.to(StepMinimum, total, Max(total, *c.Minimum))
-	}
-	if c.Maximum != nil {
-		total = r.to(StepMaximum, total, Min(total, *c.Maximum))
+	total, err := r.bound(total)
+	if err != nil {
+		return Bill{}, err
 	}
 	return Bill{Exact: total, Amount: b.Round(total), Lines: r.lines}, nil
 }

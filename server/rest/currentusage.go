@@ -2,7 +2,6 @@ package rest
 
 import (
 	"cmp"
-	"encoding/hex"
 	"encoding/json"
 	"fmt"
 	"net/http"
@@ -20,7 +19,6 @@ import (
 	"github.com/creto-systems/creto/meter/ingest"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/price"
-	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
@@ -81,12 +79,21 @@ func (h *handler) lagoCurrentUsage(by *reader, r *http.Request, q query) (any, e
 	if err != nil {
 		return nil, errCorruptPreview
 	}
-	hash, hashErr := hex.DecodeString(inv.Book.SHA256)
-	from, fromErr := time.Parse(time.RFC3339Nano, inv.From)
-	if cmp.Or(hashErr, fromErr) != nil || len(hash) != len(nhi.Digest{}) {
+	from, err := time.Parse(time.RFC3339Nano, inv.From)
+	if err != nil {
 		return nil, errCorruptPreview
 	}
-	book, err := pricebook.FetchBook(by.ctx, h.Conn, by.tenant, nhi.Digest(hash))
+	load := func(ref invoice.BookRef) (*price.Book, error) {
+		hash, err := invoicing.BookHash(ref)
+		if err != nil {
+			return nil, errCorruptPreview
+		}
+		return pricebook.FetchBook(by.ctx, h.Conn, by.tenant, hash)
+	}
+	book, err := load(inv.Book)
+	if err == nil {
+		err = inv.Terms.LoadBooks(load)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -179,10 +186,18 @@ func (h *handler) zone(by *reader, name string) (*time.Location, error) {
 
 // lagoUsageOf converts an invoice's usage charges. meters has nil for an undefined meter.
 func lagoUsageOf(inv *invoice.Invoice, book *price.Book, meters map[string]*cretov1.Meter) (*lagoUsage, error) {
-	charges, priced := make(map[string]*price.Charge), make(map[string]bool)
-	for i := range book.Charges {
-		c := &book.Charges[i]
-		charges[c.ID], priced[c.Meter] = c, true
+	books := map[string]*price.Book{"": book} // by Item.Book
+	if inv.Terms != nil {
+		for _, p := range inv.Terms.Prices {
+			books[p.Book.SHA256] = p.Content
+		}
+	}
+	charges, priced := make(map[[2]string]*price.Charge), make(map[string]bool)
+	for hash, b := range books {
+		for i := range b.Charges {
+			c := &b.Charges[i]
+			charges[[2]string{hash, c.ID}], priced[c.Meter] = c, true
+		}
 	}
 	for _, u := range inv.Unpriced {
 		if priced[u.Meter] { // as in Lago, a meter without any charge costs nothing
@@ -197,7 +212,8 @@ func lagoUsageOf(inv *invoice.Invoice, book *price.Book, meters map[string]*cret
 	for _, item := range inv.Items {
 		amount, amountErr := price.ParseAmount(item.Amount)
 		units, unitsErr := price.ParseAmount(item.Units)
-		if cmp.Or(amountErr, unitsErr) != nil || charges[item.Charge] == nil {
+		charge := charges[[2]string{item.Book, item.Charge}]
+		if cmp.Or(amountErr, unitsErr) != nil || charge == nil {
 			return nil, errCorruptPreview
 		}
 		meter := meters[item.Meter]
@@ -205,7 +221,7 @@ func lagoUsageOf(inv *invoice.Invoice, book *price.Book, meters map[string]*cret
 			units = units.Mul(price.MustParse("1e-" + strconv.Itoa(int(meter.GetScale()))))
 		}
 		c := lagoChargeUsage{Units: units.String(), TotalUnits: units.String(), Events: item.Events, Amount: cents(amount), Currency: inv.Currency}
-		c.Charge.LagoID, c.Charge.Model, c.Charge.Name = lagoID("charge", item.Charge), lagoChargeModel(charges[item.Charge]), item.Charge
+		c.Charge.LagoID, c.Charge.Model, c.Charge.Name = lagoID("charge", item.Charge), lagoChargeModel(charge), item.Charge
 		c.Metric.LagoID, c.Metric.Name, c.Metric.Code = lagoID("meter", item.Meter), item.Meter, item.Meter
 		c.Metric.Aggregation = lagoAggregation(cmp.Or(meter.GetAggregation(), kind.Sum.String()))
 		usage.Charges, total = append(usage.Charges, c), total.Add(amount)

@@ -37,6 +37,7 @@ type story struct {
 	first, next time.Time // the first month that is billed, and the first that no run has had
 	leaves      map[*use]ledger.EventResult
 	plans       int
+	books       map[int]nhi.Digest // the first version of each tariff
 	canceled    bool
 	owner       nhi.ID // of the external ID
 	issued      []*invoice.Invoice
@@ -67,6 +68,7 @@ var events = []struct {
 	{"subscribe", 3, (*story).subscribe},
 	{"change plan", 2, (*story).changePlan},
 	{"change the plan's length", 1, (*story).changeLength},
+	{"change prices", 2, (*story).changePrices},
 	{"pause or resume", 2, (*story).pause},
 	{"cancel", 1, (*story).cancel},
 	{"cancel in a trial", 2, (*story).cancelInTrial},
@@ -77,7 +79,7 @@ var events = []struct {
 }
 
 func newStory(t testing.TB, seed uint64, seen map[string]int) (s *story, stop func()) {
-	s = &story{random: rand.New(rand.NewPCG(seed, 120)), seen: seen, leaves: map[*use]ledger.EventResult{}}
+	s = &story{random: rand.New(rand.NewPCG(seed, 120)), seen: seen, leaves: map[*use]ledger.EventResult{}, books: map[int]nhi.Digest{}}
 	s.upgraded = s.random.IntN(4) > 0
 	s.p, stop = newProduct(t, map[bool]uint32{false: level.V8, true: level.Supported}[s.upgraded])
 	p, zone := s.p, []string{"UTC", "Europe/Berlin"}[s.random.IntN(2)]
@@ -93,8 +95,7 @@ func newStory(t testing.TB, seed uint64, seen map[string]int) (s *story, stop fu
 	p.do(kind.CustomerSet, kind.CustomerBody{ID: otherCustomer, Account: otherCustomer, Currency: "USD"})
 	p.do(kind.PlanSet, kind.PlanBody{Name: "free", Version: 1, Currency: "USD", Months: 1})
 	p.do(kind.SubscriptionSet, kind.SubscriptionBody{ID: otherSubscription, Customer: otherCustomer, Plan: "free", Change: kind.ChangeNow})
-	p.approve(`{"id":"sales","currency":"USD","effective":"2026-01-01T00:00:00Z","charges":[
-		{"id":"units","meter":"units","tiers":[{"up_to":"50","price":"2"},{"price":"1"}]}]}`)
+	s.books[0] = s.publish(raise{0, ledgertest.Start, 1})
 	if !s.upgraded {
 		return s, stop
 	}
@@ -181,15 +182,42 @@ func (s *story) assign() bool {
 	return true
 }
 
+// publish approves a version of a book that starts on a date.
+func (s *story) publish(r raise) nhi.Digest {
+	t := tariffs[r.book]
+	return s.p.approve(fmt.Sprintf(`{"id":%q,"currency":"USD","effective":"%sT00:00:00Z","charges":[
+		{"id":"units","meter":"units","tiers":[{"up_to":"%d","price":"%d"},{"price":"%d"}]}]}`,
+		t.id, r.from.Format(time.DateOnly), t.first, r.factor*t.high/100, r.factor*t.other/100)).Hash()
+}
+
+// changePrices gives a book other prices from one of the next days on.
+func (s *story) changePrices() bool {
+	r := raise{s.random.IntN(len(s.books)), s.a.midnight(s.now).AddDate(0, 0, 1+s.random.IntN(9)), int64(2 + len(s.a.raises))}
+	if n := len(s.a.raises); !s.upgraded || n > 0 && !s.a.raises[n-1].from.Before(r.from) {
+		return false
+	}
+	s.say("%s costs %d times as much from %s", tariffs[r.book].id, r.factor, r.from.Format("Jan 2"))
+	s.a.raises = append(s.a.raises, r)
+	s.publish(r)
+	return true
+}
+
 // addPlan creates a plan that no earlier one resembles, and makes it the customer's from now on.
 func (s *story) addPlan(from time.Time, months int) string {
 	s.plans++
-	t, name := terms{from, dailyFee * int64(s.plans), int64(s.plans + 40*s.random.IntN(3)), months}, fmt.Sprint("plan-", s.plans)
+	t := terms{from: from, fee: dailyFee * int64(s.plans), units: int64(s.plans + 40*s.random.IntN(3)), months: months}
+	name := fmt.Sprint("plan-", s.plans)
+	if s.plans > 1 && s.upgraded {
+		t.book = s.random.IntN(len(tariffs))
+	}
+	if _, published := s.books[t.book]; !published {
+		s.books[t.book] = s.publish(raise{t.book, ledgertest.Start, 1})
+	}
 	s.p.do(kind.PlanSet, kind.PlanBody{
-		Name: name, Version: 1, Currency: "USD", Months: uint8(months),
+		Name: name, Version: 1, Currency: "USD", Months: uint8(months), Book: s.books[t.book],
 		Fees: []kind.Fee{{Name: "base", Amount: uint64(t.fee)}}, Included: []kind.Included{{Meter: "units", Amount: uint64(t.units)}},
 	})
-	s.say("%s with %d units for %d months", name, t.units, months)
+	s.say("%s with %d units for %d months, book %s", name, t.units, months, tariffs[t.book].id)
 	s.a.plan.terms = append(s.a.plan.terms, t)
 	return name
 }
@@ -250,7 +278,7 @@ func (s *story) pause() bool {
 	if !ok || !s.upgraded {
 		return false
 	}
-	name, next := kind.SubscriptionPause, terms{from: s.now, months: last.months}
+	name, next := kind.SubscriptionPause, terms{from: s.now, months: last.months, book: last.book}
 	if last.fee == 0 {
 		name, next = kind.SubscriptionResume, s.a.plan.terms[len(s.a.plan.terms)-2]
 		next.from = s.now
@@ -273,7 +301,7 @@ func (s *story) cancelFrom(from time.Time, when kind.Change) bool {
 		return false
 	}
 	s.say("cancel: %s", when)
-	s.canceled, s.a.plan.terms = true, append(s.a.plan.terms, terms{from: from, months: last.months})
+	s.canceled, s.a.plan.terms = true, append(s.a.plan.terms, terms{from: from, months: last.months, canceled: true})
 	s.p.do(kind.SubscriptionCancel, kind.StandingBody{Subscription: ownSubscription, Change: when})
 	return true
 }
@@ -344,6 +372,9 @@ func (s *story) add(inv *invoice.Invoice) *invoice.Invoice {
 	s.p.verify(inv)
 	for _, l := range inv.Lines {
 		s.seen["line: "+l.Kind]++
+	}
+	if len(inv.Books()) > 1 {
+		s.seen["several books"]++
 	}
 	s.issued = append(s.issued, inv)
 	s.compareCredit(inv)
@@ -467,8 +498,8 @@ func TestInvoicesAddUpToWhatIsOwed(t *testing.T) {
 			t.Errorf("seed %d: %s", seed, problem)
 		}
 	}
-	if seen["credit used"] == 0 {
-		t.Error("no invoice used credit")
+	if seen["credit used"] == 0 || seen["several books"] == 0 {
+		t.Error("no invoice used credit, or none had several books")
 	}
 	t.Logf("%d stories from seed %d exercised %v", seed-first, first, seen)
 	for _, e := range events {

@@ -15,6 +15,7 @@ type account struct {
 	plan      *contract
 	discounts map[time.Time]int64 // percent, by month
 	credit    *credit
+	raises    []raise            // in time order
 	unbilled  map[time.Time]bool // the months before the upgrade that have no invoice
 }
 
@@ -35,6 +36,21 @@ type terms struct {
 	from       time.Time
 	fee, units int64 // of a whole period
 	months     int
+	book       int // position in tariffs
+	canceled   bool
+}
+
+// tariffs has each book's prices in cents: of a month's first units, and of the others.
+var tariffs = []struct {
+	id                 string
+	first, high, other int64
+}{{"sales", 50, 200, 100}, {"premium", 20, 500, 300}}
+
+// raise is a version of a book, which multiplies its first prices.
+type raise struct {
+	book   int
+	from   time.Time
+	factor int64
 }
 
 // credit pays for usage, and not for fees.
@@ -141,10 +157,40 @@ func (a *account) included(at time.Time) (n int, units int64) {
 	return len(periods), units
 }
 
-// billable returns the units of each month that neither a trial nor a plan includes.
-func (a *account) billable() map[time.Time]int64 {
-	byMonth, used := map[time.Time]int64{}, map[int]int64{}
-	for _, u := range a.usage {
+// bookAt returns the book of the plan that the customer has at a time, or else of the nearest one.
+func (a *account) bookAt(at time.Time) (book int) {
+	if a.plan == nil {
+		return 0
+	}
+	for i, t := range a.plan.terms {
+		if !t.canceled && (i == 0 || !t.from.After(at)) {
+			book = t.book
+		}
+	}
+	return book
+}
+
+// price returns what units of a time cost, after the month has had some in the same book.
+func (a *account) price(at time.Time, before, units int64) int64 {
+	book, factor := a.bookAt(at), int64(1)
+	for _, r := range a.raises {
+		if r.book == book && !r.from.After(at) {
+			factor = r.factor
+		}
+	}
+	t := tariffs[book]
+	high := min(units, max(0, t.first-before))
+	return factor * (high*t.high + (units-high)*t.other)
+}
+
+// charges returns what each month's usage costs, without the units that a trial or a plan includes.
+func (a *account) charges() map[time.Time]int64 {
+	type tiers struct {
+		month time.Time
+		book  int
+	}
+	byMonth, used, counted := map[time.Time]int64{}, map[int]int64{}, map[tiers]int64{}
+	for _, u := range slices.SortedStableFunc(slices.Values(a.usage), func(x, y *use) int { return x.at.Compare(y.at) }) {
 		inTrial := a.plan != nil && !u.at.Before(a.plan.start) && u.at.Before(a.plan.trialEnd)
 		if u.reversed || u.external && !a.assigned || inTrial {
 			continue
@@ -153,21 +199,23 @@ func (a *account) billable() map[time.Time]int64 {
 		free := min(u.units, max(0, units-used[period]))
 		used[period] += free
 		if month := a.month(u.at); !a.unbilled[month] {
-			byMonth[month] += u.units - free
+			k := tiers{month, a.bookAt(u.at)}
+			byMonth[month] += a.price(u.at, counted[k], u.units-free)
+			counted[k] += u.units - free
 		}
 	}
 	return byMonth
 }
 
 // owed returns what the customer owes for the months from first until through, and the credit that
-// is left. The first 50 units of a month cost 2 USD each, and the others 1 USD.
+// is left.
 func (a *account) owed(first, through time.Time) (cents, left int64) {
-	units := a.billable()
+	charges := a.charges()
 	if a.credit != nil {
 		left = a.credit.amount
 	}
 	for month := first; month.Before(through); month = month.AddDate(0, 1, 0) {
-		usage := 100 * (units[month] + min(units[month], 50))
+		usage := charges[month]
 		net := usage + a.fees(month.AddDate(0, 1, 0)) - a.fees(month)
 		net -= (max(net, 0)*a.discounts[month] + 50) / 100
 		if c := a.credit; c != nil {

@@ -234,7 +234,10 @@ func (l *layout) notes(inv *invoice.Invoice) {
 		l.paragraph(inv.Details.Note, s.userText(), margin, width)
 	}
 	l.y += 4
-	l.paragraph(fmt.Sprintf("Computed from the log of tenant %s and the price book %s, SHA-256 %s. "+
-		"To check this invoice, run creto invoice verify.",
-		inv.Tenant, inv.Book.ID+inv.Book.Note(), inv.Book.SHA256), plain(7, 3.5, muted), margin, width)
+	var books []string
+	for _, b := range inv.Books() {
+		books = append(books, fmt.Sprintf("the price book %s, SHA-256 %s", b.ID+b.Note(), b.SHA256))
+	}
+	l.paragraph(fmt.Sprintf("Computed from the log of tenant %s and %s. To check this invoice, run creto invoice verify.",
+		inv.Tenant, strings.Join(books, " and ")), plain(7, 3.5, muted), margin, width)
 }
