@@ -48,7 +48,7 @@ type Event struct {
 	Link       LinkID          `cbor:"7,keyasint"`  // the one chain it acts under; zero = for itself
 	Seq        Seq             `cbor:"8,keyasint"`  //
 	Account    ID              `cbor:"9,keyasint"`  // zero = none
-	ClientTime int64           `cbor:"10,keyasint"` // Unix ns by the client's clock; decides nothing but whether this can be a replay of what was pruned, or could become one
+	ClientTime int64           `cbor:"10,keyasint"` // Unix ns by the client's clock; dates usage on invoices, and decides whether this can be a replay of what was pruned, or could become one
 	Nonce      [16]byte        `cbor:"11,keyasint"` // random, so that the digest hides the payload
 	Body       cbor.RawMessage `cbor:"12,keyasint"` // canonical CBOR map; what Apply reads
 	Addenda    []Digest        `cbor:"13,keyasint,omitempty"`

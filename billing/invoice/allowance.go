@@ -103,7 +103,7 @@ func (d *Draft) Additive(meter string) bool {
 
 // allow checks the allowances of the terms.
 func (d *Draft) allow(t *Terms) error {
-	d.covered = make(map[segment]price.Decimal)
+	d.covered, d.waiting = make(map[segment]price.Decimal), make(map[segment]demand)
 	for _, a := range t.Allowances {
 		w := window{meter: a.Meter, from: a.From.UnixNano(), to: a.To.UnixNano(), unlimited: a.Units == Unlimited}
 		if !w.unlimited {
@@ -130,36 +130,68 @@ type segment struct {
 	n         int // how many starts and ends of allowances precede it
 	unlimited bool
 	era       era
+	prices    int // position in Terms.Prices
 }
 
 // cover draws an event's amount from the allowances of its time. A negative amount gives back what
 // they have covered.
 func (d *Draft) cover(g *group, s segment, leaf *verify.Leaf, n *big.Int) {
-	m, meter := g.meter, s.meter
-	amount := shift(price.BigInt(n), m.scale-m.def.Scale)
-	rest := amount
-	for i := range d.windows {
-		switch w := &d.windows[i]; {
-		case w.meter != meter || leaf.Time < w.from:
+	m := g.meter
+	for _, w := range d.windows {
+		switch {
+		case w.meter != s.meter || leaf.Time < w.from:
 		case leaf.Time >= w.to:
 			s.n += 2
 		default:
-			before := w.covered()
-			w.net, s.n, s.unlimited = w.net.Add(rest), s.n+1, s.unlimited || w.unlimited
-			rest = rest.Sub(w.covered().Sub(before))
+			s.n, s.unlimited = s.n+1, s.unlimited || w.unlimited
 		}
 	}
-	covered := amount.Sub(rest)
-	if m.unit != "" {
-		covered = shift(covered, m.def.Scale)
+	if d.schedule != nil {
+		s.prices = d.schedule.at(leaf.Time)
 	}
-	d.covered[s] = d.covered[s].Add(covered)
+	if amount := shift(price.BigInt(n), m.scale-m.def.Scale); d.byEventTime() {
+		d.waiting[s] = demand{leaf.Time, d.waiting[s].amount.Add(amount)}
+	} else {
+		d.draw(s, demand{leaf.Time, amount})
+	}
 	units := m.priced(price.BigInt(n))
 	if last := len(g.claims) - 1; !m.single && last >= 0 && g.claims[last].segment == s {
 		g.claims[last].units = g.claims[last].units.Add(units)
 	} else {
 		g.claims = append(g.claims, claim{segment: s, leaf: leaf.Index, units: units})
 	}
+}
+
+// demand is an amount at its meter's scale, with a time in its segment.
+type demand struct {
+	at     int64
+	amount price.Decimal
+}
+
+// draw takes an amount from the allowances of its time, in their order.
+func (d *Draft) draw(s segment, x demand) {
+	rest := x.amount
+	for i := range d.windows {
+		if w := &d.windows[i]; w.meter == s.meter && w.from <= x.at && x.at < w.to {
+			before := w.covered()
+			w.net = w.net.Add(rest)
+			rest = rest.Sub(w.covered().Sub(before))
+		}
+	}
+	covered := x.amount.Sub(rest)
+	if m := d.meters[s.meter]; m.unit != "" {
+		covered = shift(covered, m.def.Scale)
+	}
+	d.covered[s] = d.covered[s].Add(covered)
+}
+
+// drawWaiting draws each segment's usage in time order. The log has late usage out of that order, and the
+// included units are for what was used first.
+func (d *Draft) drawWaiting() {
+	for _, s := range slices.SortedFunc(maps.Keys(d.waiting), func(a, b segment) int { return cmp.Compare(d.waiting[a].at, d.waiting[b].at) }) {
+		d.draw(s, d.waiting[s])
+	}
+	clear(d.waiting)
 }
 
 // claim is a group's usage in one segment, or one event of a meter whose events are priced singly.
@@ -175,6 +207,7 @@ func (d *Draft) allocate(order []groupKey) {
 	if len(d.windows) == 0 {
 		return
 	}
+	d.drawWaiting()
 	type part struct {
 		charge *price.Charge
 		name   string
@@ -233,6 +266,10 @@ func (g *group) free(each bool) (list []price.Decimal) {
 
 // Allowances returns those of the terms, with what they have covered of the leaves so far.
 func (d *Draft) Allowances() []Allowance {
+	d.drawWaiting()
+	for _, v := range d.versions {
+		v.drawWaiting()
+	}
 	list := slices.Clone(d.terms.Allowances)
 	for i := range list {
 		list[i].Covered = d.windows[i].covered()

@@ -98,7 +98,7 @@ func (c *Carry) Reads(leaf *verify.Leaf) bool {
 }
 
 // Add takes the leaves from the beginning of the log to the end of the period, in order. Of the
-// period's own leaves it needs only reversals, disputes and imports, which can change the past.
+// period's own leaves it needs only reversals, disputes, imports and late usage, which can change the past.
 func (c *Carry) Add(leaf *verify.Leaf, payload []byte) error {
 	if index, ok := takenBack(leaf); ok {
 		if _, known := c.void[index]; !known && c.has(index) {
@@ -106,8 +106,9 @@ func (c *Carry) Add(leaf *verify.Leaf, payload []byte) error {
 		}
 		return nil
 	}
-	if leaf = aggregate.Billable(leaf); !c.Reads(leaf) {
-		return nil
+	leaf, err := c.draft.atOwnTime(aggregate.Billable(leaf), payload)
+	if err != nil || !c.Reads(leaf) {
+		return err
 	}
 	uses, dims, err := c.draft.levelChanges(leaf, payload)
 	if err != nil || len(uses) == 0 || uses[0].Time >= c.start {

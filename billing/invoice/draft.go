@@ -68,6 +68,9 @@ type Draft struct {
 
 	windows []window                  // of terms: by position in Allowances
 	covered map[segment]price.Decimal // by windows, in priced units
+	waiting map[segment]demand        // see drawWaiting
+
+	committed int64 // commit time of the current leaf, if it counts at another time
 
 	costs   func(Cost) // see Split
 	groupBy []string   // see GroupBy
@@ -155,6 +158,7 @@ func (d *Draft) reset() {
 	}
 	clear(d.groups)
 	clear(d.covered)
+	clear(d.waiting)
 	for i := range d.windows {
 		d.windows[i].net = price.Decimal{}
 	}
@@ -163,7 +167,7 @@ func (d *Draft) reset() {
 
 // Add counts one leaf. payload is its event, nil if it is not known.
 func (d *Draft) Add(leaf *verify.Leaf, payload []byte) error {
-	if d.before != nil && leaf.Time < d.until {
+	if d.before != nil && (leaf.Time < d.until || d.byEventTime()) {
 		if err := d.before.Add(leaf, payload); err != nil {
 			return err
 		}
@@ -178,6 +182,10 @@ func (d *Draft) Add(leaf *verify.Leaf, payload []byte) error {
 	}
 	if !d.begun {
 		d.begun, d.first = true, leaf.Index
+	}
+	leaf, err := d.inPeriod(leaf, payload)
+	if leaf == nil {
+		return err
 	}
 	if r, ok := takenBack(leaf); ok && r >= d.first {
 		if !d.void[r] {
@@ -412,7 +420,7 @@ func (d *Draft) Finish(p Period, taxes []price.Tax) (*Invoice, error) {
 	if d.needsAgain() {
 		return nil, ErrAgain
 	}
-	if err := d.checkUnits(); err != nil {
+	if err := cmp.Or(d.checkUnits(), d.checkEventTime(p)); err != nil {
 		return nil, err
 	}
 	b := d.book

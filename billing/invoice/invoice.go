@@ -21,7 +21,7 @@ const Version = 1
 type Invoice struct {
 	Version  int               `json:"version"`
 	Tenant   string            `json:"tenant"`
-	From     string            `json:"from"` // commit times, RFC 3339; the last is exclusive
+	From     string            `json:"from"` // RFC 3339; the last is exclusive
 	To       string            `json:"to"`
 	Log      Interval          `json:"log"`
 	Book     BookRef           `json:"book"`

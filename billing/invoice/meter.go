@@ -201,7 +201,7 @@ func (d *Draft) concerns(leaf *verify.Leaf) (usage, reads bool) {
 // uses returns what a leaf adds to the book's meters, and its quantities that none of them accounts for. The list holds until the next call.
 func (d *Draft) uses(leaf *verify.Leaf, e said) (_ []use, err error) {
 	d.scratch, err = d.appendUses(d.scratch[:0], leaf, e)
-	return d.scratch, err
+	return d.keepOrder(d.scratch), err
 }
 
 func (d *Draft) appendUses(out []use, leaf *verify.Leaf, e said) ([]use, error) {

@@ -174,7 +174,7 @@ func (d *Draft) levelChanges(leaf *verify.Leaf, payload []byte) (uses []use, dim
 			return nil, nil, err
 		}
 		uses, _, err = ruledUses(nil, d.recurring, leaf, e)
-		return slices.DeleteFunc(uses, func(u use) bool { return u.of == nil }), e.dims, err
+		return slices.DeleteFunc(d.keepOrder(uses), func(u use) bool { return u.of == nil }), e.dims, err
 	}
 	if payload == nil {
 		return nil, nil, ErrNoPayload

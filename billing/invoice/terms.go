@@ -44,6 +44,8 @@ type Terms struct {
 	Known uint64 `json:"known,omitempty,string"`
 	// Finalized is the first leaf at feature level 9, which has other rules for subscriptions. It is nil below that level.
 	Finalized *uint64 `json:"finalized,omitempty,string"`
+	// EventTime is set from feature level 9 on. Without it, all usage counts at its commit time.
+	EventTime *EventTime `json:"event_time,omitempty"`
 	// Reversed are leaves of the log that were taken back after it, or after the part that was billed before.
 	Reversed []uint64      `json:"reversed,omitempty"`
 	Restated []Restatement `json:"restated,omitempty"`
@@ -181,7 +183,7 @@ func (d *Draft) billBefore(t *Terms, without []uint64) error {
 	}
 	return d.before.Bill(&Terms{
 		Customer: t.Customer, Usage: t.Usage, Included: t.Billed.Included, Subscribed: t.Billed.Subscribed, Interim: t.Billed.Interim, Without: without,
-		Allowances: t.Billed.Allowances, Opening: t.Opening.billedPart(), Prices: t.Prices,
+		Allowances: t.Billed.Allowances, Opening: t.Opening.billedPart(), Prices: t.Prices, EventTime: t.EventTime.before(until),
 	})
 }
 
@@ -262,6 +264,7 @@ type Sources struct {
 	First, Last map[Origin]uint64 // leaves of each
 	End         uint64            // the last leaf
 	Began       int64             // time of the first leaf
+	Arrived     int64             // just after the last commit of their usage after the period, or 0
 
 	draft *Draft
 }

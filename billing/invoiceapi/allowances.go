@@ -43,6 +43,7 @@ type allowances struct {
 	plans         past               // has the versions of the subscriptions that count
 	issued        []*cretov1.Invoice // not void, latest first
 	reversedUntil int64
+	ownTimeSince  *uint64             // see invoice.EventTime; nil if all usage counts at its commit time
 	used          []invoice.Allowance // each allowance so far, with its Used
 
 	payers invoicing.Client // has the trials that count
@@ -470,10 +471,11 @@ func (a *allowances) cover(ctx context.Context, p part, list []invoice.Allowance
 	}
 	terms, sources := &invoice.Terms{Allowances: list}, span.newSources()
 	span.addSources(sources, span.origins[a.customer], draft.Concerns)
+	terms.EventTime = a.eventTime(p.from, p.to, sources)
 	terms.Usage, err = a.usage(ctx, sources, p.issued)
 	for _, name := range []string{kind.Reverse, ledger.KindVoid} {
 		err = cmp.Or(err, a.client.EachAccepted(ctx, a.tenant.ID, name, span.first, a.info.GetTreeSize(), func(leaf *verify.Leaf, _ []byte) error {
-			if target, ok := invoice.TakenBack(leaf); ok && leaf.Time < max(a.reversedUntil, p.to) && target >= span.first && target < span.end {
+			if target, ok := invoice.TakenBack(leaf); ok && leaf.Time < max(a.reversedUntil, p.to) && target >= span.first && target <= sources.End {
 				terms.Without = append(terms.Without, target)
 			}
 			return nil

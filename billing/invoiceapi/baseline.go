@@ -36,7 +36,7 @@ func (r *restater) baseline(ctx context.Context, x *stretch, list []*stretch) (*
 	if err != nil {
 		return nil, err
 	}
-	b.baseline, b.reversedUntil = true, r.oldUntil()
+	b.baseline, b.reversedUntil, b.ownTimeSince = true, r.oldUntil(), nil
 	end, err := r.snap.IndexAt(r.tenant.Slot, b.reversedUntil)
 	if err != nil {
 		return nil, err

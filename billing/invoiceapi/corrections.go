@@ -71,6 +71,9 @@ func (r *restater) earlier(ctx context.Context) (_ *invoicing.Earlier, err error
 	if r.view.Active() >= level.TrialEnds {
 		out.Finalized = &r.upgrade.index
 	}
+	if r.view.Active() >= level.UsageTime {
+		r.ownTimeSince = &r.upgrade.index
+	}
 	if out.Reversed, err = r.reversedAfter(ctx, &r.own); err != nil {
 		return nil, err
 	}

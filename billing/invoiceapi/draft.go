@@ -276,9 +276,8 @@ func (b *batch) skip(j *job) error {
 // activeBefore reports whether the customer has usage, a subscription or a contract between the
 // start of the job's period and a time.
 func (b *batch) activeBefore(ctx context.Context, j *job, until int64) (bool, error) {
-	end, err := b.snap.IndexAt(b.tenant.Slot, until)
-	if err != nil || j.span.hasUsage(j.span.origins[j.customer.ID], end) {
-		return true, err
+	if j.span.hasUsage(j.span.origins[j.customer.ID], until) {
+		return true, nil
 	}
 	for _, id := range billing.OpenFunds(b.view, j.customer.ID, versions.Latest) {
 		if f, _, ok := versions.Table[billing.Fund](billing.TableFund).At(b.view, id[:], versions.Latest); ok && f.Body.Start < until &&

@@ -86,14 +86,8 @@ func (r *restater) ratesOf(ctx context.Context, x *stretch, p *span) (rates, err
 	if err != nil {
 		return rates{}, err
 	}
-	if start := spans[0].from; start > x.from {
-		end, err := r.snap.IndexAt(r.tenant.Slot, start)
-		if err != nil {
-			return rates{}, err
-		}
-		if p.hasUsage(p.origins[r.customer], end) || r.isSubscribed(x.from, start) {
-			return rates{}, problem(invoicing.NoBook, "no price book applies before %s; bill it first, with `creto invoice run --period MONTH`", formatTime(start))
-		}
+	if start := spans[0].from; start > x.from && (p.hasUsage(p.origins[r.customer], start) || r.isSubscribed(x.from, start)) {
+		return rates{}, problem(invoicing.NoBook, "no price book applies before %s; bill it first, with `creto invoice run --period MONTH`", formatTime(start))
 	}
 	return r.newRates(ctx, x, spans)
 }

@@ -34,7 +34,7 @@ type takeBack struct {
 	time          int64
 
 	resolved bool
-	used     int64 // commit time of the target; 0 if that is pruned or lost
+	used     int64 // when the target happened; 0 if that is pruned or lost
 	payer    nhi.ID
 }
 
@@ -93,7 +93,7 @@ func (s *session) reversalsOf(ctx context.Context, who nhi.ID, wanted func(*take
 	return list, nil
 }
 
-// resolve finds out when a reversal's usage was recorded, and who pays for it.
+// resolve finds out when a reversal's usage happened, and who pays for it.
 func (s *session) resolve(x *takeBack) error {
 	if x.resolved {
 		return nil
@@ -106,9 +106,13 @@ func (s *session) resolve(x *takeBack) error {
 	if err != nil {
 		return err
 	}
-	who, _ := billing.PayerFor(s.view, billing.Source{Account: o.Account, External: o.External, Lease: o.Lease, Last: x.target}, x.target)
-	x.used, x.payer = e.Leaf.Time, who.Customer
-	return nil
+	upgrade, err := s.finalizedAt()
+	if err != nil {
+		return err
+	}
+	x.payer = s.payerOf(o, x.target)
+	x.used, err = invoice.UsedAt(e.Leaf, e.Payload, upgrade.index)
+	return err
 }
 
 // eventIfKept returns an event, or nil if it is pruned or lost.

@@ -62,10 +62,11 @@ type reversal struct {
 type block struct {
 	start     uint64
 	offsets   map[key][]uint16 // from start, ascending
+	used      []int64          // by offset: when the usage of those leaves happened
 	reversals []reversal
 }
 
-func (b *block) size() int { return 2*blockSize + keySize*(len(b.offsets)+len(b.reversals)) }
+func (b *block) size() int { return (2+8)*blockSize + keySize*(len(b.offsets)+len(b.reversals)) }
 
 type blockID struct {
 	tenant nhi.ID
@@ -125,7 +126,15 @@ func (s *session) block(ctx context.Context, start uint64) (*block, error) {
 	end := min(start+blockSize, s.info.GetTreeSize())
 	first := min(max(start, s.wholeFrom), end)
 	s.total += end - first
-	err := s.snap.Walk(s.tenant.Slot, first, end, needsPayloadForOrigin, func(leaf *verify.Leaf, payload, _ []byte) error {
+	b.used = make([]int64, max(end, start)-start)
+	upgrade, err := s.finalizedAt()
+	if err != nil {
+		return nil, err
+	}
+	wantsPayload := func(leaf *verify.Leaf) bool {
+		return needsPayloadForOrigin(leaf) || leaf.Index >= upgrade.index && invoice.HasOwnTime(leaf)
+	}
+	err = s.snap.Walk(s.tenant.Slot, first, end, wantsPayload, func(leaf *verify.Leaf, payload, _ []byte) error {
 		if err := s.step(ctx); err != nil || !leaf.Outcome.Code.Accepted() {
 			return err
 		}
@@ -135,7 +144,11 @@ func (s *session) block(ctx context.Context, start uint64) (*block, error) {
 			return err
 		}
 		origin, err := invoice.OriginOf(leaf, payload)
+		if err != nil {
+			return err
+		}
 		k := key{origin, shapeOf(leaf)}
+		b.used[leaf.Index-start], err = invoice.UsedAt(leaf, payload, upgrade.index)
 		b.offsets[k] = append(b.offsets[k], uint16(leaf.Index-start))
 		return err
 	})

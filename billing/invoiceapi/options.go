@@ -69,7 +69,7 @@ func parseOptions(period string, p *cretov1.InvoiceOptions) (o *options, err err
 	return o, nil
 }
 
-// period returns the commit times to bill in a zone. A period that has not ended by the clock
+// period returns the time to bill in a zone. A period that has not ended by the clock
 // is a preview, and its end is 0.
 func (o *options) period(loc *time.Location, now int64) (from, to int64, preview bool, err error) {
 	from, to = o.GetFromNs(), o.GetToNs()

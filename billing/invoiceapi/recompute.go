@@ -76,6 +76,7 @@ func (r *restater) compute(ctx context.Context, x *stretch, b *basis, funds []in
 	log := &indexedLog{s: r.session, span: p, header: header, customer: r.customer}
 	sources, err := invoicing.SourcesOf(ctx, log, invoice.AllCharges(book, t), meters)
 	if err == nil {
+		t.EventTime = b.eventTime(x.period, x.to, sources)
 		t.Usage, err = b.usage(ctx, sources, x.doc)
 	}
 	if err == nil {

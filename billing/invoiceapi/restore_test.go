@@ -192,8 +192,9 @@ func TestRestoreAtTheMonthsEnd(t *testing.T) {
 	file := d.restore(backup)
 	d.record(file)
 	d.Submit(events...)
-	wantPhrases(t, d.bill(d.acme, january, "16.00").Details.Note, "is unknown", "A later invoice bills what was recorded after this period", "the total can differ")
-	wantPhrases(t, d.bill(d.acme, february, "16.00").Details.Note, "is unknown", "This invoice bills what was recorded in this period", "the total can differ")
+	if note := d.bill(d.acme, january, "32.00").Details.Note; !strings.Contains(note, "is unknown") || strings.Contains(note, "can differ") {
+		t.Errorf("got the note %q, want only the unknown time", note)
+	}
 	d.Now = day(time.March, 2)
 	d.send(d.event(d.shop, "march", d.acme, 1))
 	if note := d.bill(d.acme, "2026-03", "4.00").Details.Note; note != "" {
@@ -201,14 +202,14 @@ func TestRestoreAtTheMonthsEnd(t *testing.T) {
 	}
 }
 
-func TestUsageThatIsRecordedInTwoMonths(t *testing.T) {
+func TestUsageThatIsRecordedTooLateForItsMonth(t *testing.T) {
 	d := newDisaster(t)
 	backup, _ := d.loseFour()
 	file := d.restore(backup)
 	part := *file
 	part.Usage = file.Usage[:1]
 	d.record(&part)
-	d.Now = day(time.February, 3)
+	d.Now = day(time.February, 27)
 	d.Tick()
 	d.record(file)
 	wantPhrases(t, d.bill(d.acme, january, "20.00").Details.Note, "A later invoice bills")

@@ -42,6 +42,7 @@ type session struct {
 
 	blocks map[uint64]*block // by start
 	spans  map[[2]int64]*span
+	late   map[int64]*arrivals
 	books  map[nhi.Digest]*price.Book
 	active []*cretov1.PriceBook // set by activeBooks
 
@@ -57,6 +58,7 @@ func (s *service) withSession(ctx context.Context, tenant []byte, progress scan.
 		x := &session{
 			service: s, snap: snap, tenant: t, info: info, progress: progress,
 			blocks: make(map[uint64]*block), spans: make(map[[2]int64]*span), books: make(map[nhi.Digest]*price.Book),
+			late: make(map[int64]*arrivals),
 		}
 		if x.view, err = snap.View(t); err != nil {
 			return err

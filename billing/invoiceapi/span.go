@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"math"
 	"slices"
 	"time"
 
@@ -24,13 +25,17 @@ type span struct {
 
 	shapes    map[invoice.Origin]map[shape]extent
 	reversals map[invoice.Origin][]reversal
+	late      map[key][]arrival // the period's usage that was committed after it, in log order
 
 	origins map[nhi.ID][]invoice.Origin // by the customers who pay for them; set by assign
 	nobody  int                         // origins with usage and no payer
 }
 
 // extent is the first and last leaf of a key.
-type extent struct{ first, last uint64 }
+type extent struct {
+	first, last uint64
+	earliest    int64 // time of its first usage in the period; MaxInt64 if all is from before
+}
 
 // span returns the index of a period. It fails if any leaf of the period is pruned.
 func (s *session) span(ctx context.Context, from, to int64) (*span, error) {
@@ -63,6 +68,17 @@ func (s *session) span(ctx context.Context, from, to int64) (*span, error) {
 		}
 		p.add(b)
 	}
+	late, err := s.arrivalsAfter(ctx, to)
+	if err != nil {
+		return nil, err
+	}
+	p.late = make(map[key][]arrival)
+	for _, a := range late.all {
+		if a.used >= from {
+			p.late[a.key] = append(p.late[a.key], a)
+			p.extend(a.key, extent{a.index, a.index, a.used})
+		}
+	}
 	p.lost = s.lostBetween(from, to)
 	s.spans[[2]int64{from, to}] = p
 	return p, nil
@@ -70,20 +86,30 @@ func (s *session) span(ctx context.Context, from, to int64) (*span, error) {
 
 func formatTime(ns int64) string { return time.Unix(0, ns).UTC().Format(time.RFC3339Nano) }
 
+// extend adds later leaves of a key.
+func (p *span) extend(k key, more extent) {
+	if p.shapes[k.origin] == nil {
+		p.shapes[k.origin] = make(map[shape]extent, 1)
+	}
+	if e, seen := p.shapes[k.origin][k.shape]; seen {
+		more.first, more.earliest = e.first, min(e.earliest, more.earliest)
+	}
+	p.shapes[k.origin][k.shape] = more
+}
+
 func (p *span) add(b *block) {
 	for k := range b.offsets {
 		offsets := b.between(k, p.first, p.end)
 		if len(offsets) == 0 {
 			continue
 		}
-		if p.shapes[k.origin] == nil {
-			p.shapes[k.origin] = make(map[shape]extent, 1)
+		e := extent{b.start + uint64(offsets[0]), b.start + uint64(offsets[len(offsets)-1]), math.MaxInt64}
+		for _, offset := range offsets {
+			if b.used[offset] >= p.from {
+				e.earliest = min(e.earliest, b.used[offset])
+			}
 		}
-		e, seen := p.shapes[k.origin][k.shape]
-		if e.last = b.start + uint64(offsets[len(offsets)-1]); !seen {
-			e.first = b.start + uint64(offsets[0])
-		}
-		p.shapes[k.origin][k.shape] = e
+		p.extend(k, e)
 	}
 	for _, r := range b.reversals {
 		if p.first <= r.index && r.index < p.end {
@@ -119,15 +145,18 @@ func (p *span) addSources(used *invoice.Sources, origins []invoice.Origin, wants
 		if first, seen := used.First[k.origin]; !seen || e.first < first {
 			used.First[k.origin] = e.first
 		}
-		used.Last[k.origin] = max(used.Last[k.origin], e.last)
+		used.Last[k.origin], used.End = max(used.Last[k.origin], e.last), max(used.End, e.last)
+		if late := p.late[k]; len(late) > 0 {
+			used.Arrived = max(used.Arrived, late[len(late)-1].committed+1)
+		}
 	}
 }
 
-// hasUsage reports whether any of the origins has quantities before a leaf.
-func (p *span) hasUsage(origins []invoice.Origin, before uint64) bool {
+// hasUsage reports whether any of the origins has quantities in the period before a time.
+func (p *span) hasUsage(origins []invoice.Origin, before int64) bool {
 	for _, o := range origins {
 		for s, e := range p.shapes[o] {
-			if s.quantities != "" && e.first < before {
+			if s.quantities != "" && e.earliest < before {
 				return true
 			}
 		}
@@ -144,7 +173,7 @@ func (s *session) assign(ctx context.Context, p *span) error {
 	p.addSources(all, slices.Collect(maps.Keys(p.shapes)), func(*verify.Leaf) bool { return true })
 	p.origins = make(map[nhi.ID][]invoice.Origin)
 	return invoicing.EachPayer(ctx, s.client, s.tenant.ID, all, func(o invoice.Origin, source invoice.Source, payer nhi.ID) {
-		if payer.IsZero() && source.End == 0 && p.hasUsage([]invoice.Origin{o}, p.end) {
+		if payer.IsZero() && source.End == 0 && p.hasUsage([]invoice.Origin{o}, p.to) {
 			p.nobody++
 		}
 		// An origin is reported again, with an end, for each earlier payer.
@@ -181,6 +210,11 @@ func (p *span) reader(terms *invoice.Terms, wants filter) (*reader, error) {
 			first, end := max(p.first, source.First), min(p.end, cmp.Or(source.End, p.end))
 			for _, k := range p.keys([]invoice.Origin{origin}, wants) {
 				r.ranges = append(r.ranges, keyRange{k, first, end})
+				for _, a := range p.late[k] {
+					if paid := source.First <= a.index && (source.End == 0 || a.index < source.End); paid && a.committed < terms.CommittedBy(p.to) {
+						r.extra = append(r.extra, a.index)
+					}
+				}
 			}
 			for _, x := range p.reversals[origin] {
 				if first <= x.target && x.target < end {

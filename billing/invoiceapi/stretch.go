@@ -37,6 +37,7 @@ type stretch struct {
 
 // The causes that a restatement names.
 const (
+	causeLate         = "late usage"
 	causeReversal     = "reversed usage"
 	causeSubscription = "subscription change"
 	causeAssignment   = "reassigned usage"
@@ -86,7 +87,7 @@ func (r *restater) firstUse() (int64, error) {
 
 // billable returns the stretches that the new invoice can settle. A month without an invoice is one if
 // the customer existed in it, and the cluster could restate. The first invoice names the others, and
-// so does the one after an assignment.
+// so does the one after an assignment or late usage.
 func (r *restater) billable(ctx context.Context) ([]*stretch, error) {
 	if r.req.GetPreview() || r.view.Active() < level.Restatements {
 		return r.stretches(r.own.from), nil
@@ -101,7 +102,15 @@ func (r *restater) billable(ctx context.Context) ([]*stretch, error) {
 		issued = max(issued, i.GetIssuedIndex())
 	}
 	assigned, err := r.reassignments(r.customer, issued)
-	if err == nil && (issued == 0 || issued < r.upgrade.index || len(assigned) > 0) {
+	if err != nil {
+		return nil, err
+	}
+	late, err := r.lateUsageOf(ctx, r.customer, r.own.from)
+	for _, a := range late {
+		first = min(first, a.used)
+	}
+	beforeStart := slices.ContainsFunc(late, func(a arrival) bool { return a.used < start })
+	if err == nil && (issued == 0 || issued < r.upgrade.index || len(assigned) > 0 || beforeStart) {
 		err = r.warnUnbilled(ctx, first, start)
 	}
 	return r.stretches(start), err
@@ -130,7 +139,7 @@ func (r *restater) warnUnbilled(ctx context.Context, first, start int64) error {
 			if err != nil && !hasCode(err, invoicing.Pruned) {
 				return err
 			}
-			used = err == nil && p.hasUsage(p.origins[r.customer], p.end)
+			used = err == nil && p.hasUsage(p.origins[r.customer], p.to)
 		}
 		if used || r.isSubscribed(x.from, x.to) {
 			months = append(months, r.describe(x))
@@ -239,13 +248,16 @@ func (r *restater) touch(ctx context.Context, list []*stretch) error {
 				r.warn(invoicing.Notice, "reversed leaf %d has been pruned or lost; if it was this customer's usage, refund it with `creto invoice credit`", t.target)
 			}
 		}
+		if err := r.touchLate(ctx, list, last, known.reversals); err != nil {
+			return err
+		}
 		// The rest of a billing period subtracts what this one would be now.
 		if doc := r.docs[record.GetNumber()]; doc != nil && isOld(doc) && r.isContinued(record) {
 			mark(last.period, last.to, "")
 		}
 	}
 	r.touchSubscribed(ctx, list, known.subscriptions)
-	if err := r.touchReassigned(list, known.payers); err != nil {
+	if err := r.touchReassigned(ctx, list, known.payers); err != nil {
 		return err
 	}
 	for _, other := range slices.Concat(r.issued, r.void) {
@@ -316,7 +328,7 @@ func (r *restater) sameSubscriptions(was ledger.View, x *stretch) bool {
 }
 
 // touchReassigned marks the stretches whose usage may have changed hands since an index.
-func (r *restater) touchReassigned(list []*stretch, since uint64) error {
+func (r *restater) touchReassigned(ctx context.Context, list []*stretch, since uint64) error {
 	assigned, err := r.reassignments(r.customer, since)
 	if err != nil {
 		return err
@@ -333,7 +345,13 @@ func (r *restater) touchReassigned(list []*stretch, since uint64) error {
 		for _, x := range list {
 			// Without a first leaf, nothing says that a pruned month had such usage.
 			pruned := 0 < a.first && a.first < min(r.wholeFrom, x.record.GetEndIndex()) && x.from < to
-			if pruned || x.overlaps(from, to) && (a.first != 0 || r.wholeFrom == 0 || x.period >= from) {
+			late := false
+			if a.external != (nhi.Digest{}) && x.to <= from && from < x.to+int64(invoice.MaxDelay) {
+				if late, err = r.hasLateUsageOf(ctx, a.external, x); err != nil {
+					return err
+				}
+			}
+			if pruned || late || x.overlaps(from, to) && (a.first != 0 || r.wholeFrom == 0 || x.period >= from) {
 				x.touch(causeAssignment)
 			}
 		}

@@ -55,7 +55,7 @@ func (s *Service) Check(ctx context.Context, src Source, earlier []Source) (*Che
 	if err != nil {
 		return nil, err
 	}
-	if err := checkPeriod(given, src.Log); err != nil {
+	if src.Log, err = logOf(given, src.Log); err != nil {
 		return nil, err
 	}
 	if err := s.loadBooks(ctx, src.Log.Header().Tenant, given.Terms, src.books()); err != nil {

@@ -29,6 +29,7 @@ type Evidence struct {
 	proof   *verify.EventProof
 	head    *verify.HeadLeaf
 	period  *verify.CompletenessHeader
+	until   int64 // the commit time before which the period has all its usage
 	leaves  uint64
 	books   []*price.Book // its own, and those of restated months
 	history *history      // set by Verify
@@ -40,7 +41,7 @@ func OpenEvidence(file io.ReaderAt, inv *invoice.Invoice, trust *verify.Trust) (
 	if err != nil {
 		return nil, err
 	}
-	e := &Evidence{file: file, period: period, leaves: inv.Log.Leaves}
+	e := &Evidence{file: file, period: period, until: inv.Terms.CommittedBy(period.To), leaves: inv.Log.Leaves}
 	if e.header, _, err = e.open(); err != nil {
 		return nil, err
 	}
@@ -95,7 +96,7 @@ func (e *Evidence) Verify(ctx context.Context, visit func(*verify.Leaf, []byte) 
 			return newError(BadEvidence, "record %d is incomplete or later than the invoice", leaf.Index)
 		}
 		e.history.add(leaf, payload)
-		if stopped = ctx.Err(); stopped == nil && e.period.From <= leaf.Time && leaf.Time < e.period.To {
+		if stopped = ctx.Err(); stopped == nil && e.period.From <= leaf.Time && leaf.Time < e.until {
 			stopped = visit(leaf, payload)
 		}
 		return stopped

@@ -135,18 +135,21 @@ func listInvoices(ctx context.Context, cl Client, tenant, customer nhi.ID) ([]*c
 
 // checkPeriod refuses a log of another period than the invoice's: what would differ then is no fault of the invoice.
 func checkPeriod(inv *invoice.Invoice, log Log) error {
-	h := log.Header()
 	ref, err := parseLogRef(inv)
-	if err != nil || ref.from == h.From && ref.to == h.To {
+	if h := log.Header(); err != nil || ref.from == h.From && ref.to == h.To {
 		return err
 	}
-	from := ""
-	if ref.from > 0 { // else from the first leaf on
-		from = rfc3339(ref.from)
+	return wrongPeriod("the log does not match the invoice's period", log, ref.from, inv.To)
+}
+
+// wrongPeriod reports a log's period, with the one to export.
+func wrongPeriod(problem string, log Log, start int64, to string) error {
+	h, from, begins := log.Header(), "", "the first leaf"
+	if start > 0 { // else from the first leaf on
+		from = rfc3339(start)
 	}
-	begins := "the first leaf"
 	if h.From > 0 {
 		begins = rfc3339(h.From)
 	}
-	return newError(WrongPeriod, "the log does not match the invoice's period: it runs from %s to %s", begins, rfc3339(h.To)).withPeriod(from, inv.To)
+	return newError(WrongPeriod, "%s: it runs from %s to %s", problem, begins, rfc3339(h.To)).withPeriod(from, to)
 }

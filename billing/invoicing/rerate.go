@@ -24,7 +24,7 @@ func (s *Service) Rerate(ctx context.Context, req Source) (*Correction, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := checkPeriod(given, req.Log); err != nil {
+	if req.Log, err = logOf(given, req.Log); err != nil {
 		return nil, err
 	}
 	terms, err := s.ratedByPeriods(ctx, req, given.Terms)

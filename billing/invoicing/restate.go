@@ -103,7 +103,7 @@ func (e *Evidence) checkRestatement(ctx context.Context, inv *invoice.Invoice, r
 		return badEvidence(err)
 	}
 	log := *e
-	log.period = period
+	log.period, log.until = period, r.Terms.CommittedBy(period.To)
 	got, err := Compute(ctx, &log, e.books[i], r.Meters, r.Terms)
 	if err != nil {
 		return err

@@ -30,7 +30,7 @@ func (s *Service) noteRestores(ctx context.Context, period *verify.CompletenessH
 		return err
 	})
 	for _, g := range gaps {
-		for _, note := range g.notes(period.From, period.To) {
+		for _, note := range g.notes(period.From, period.To, inv.Terms.EventTime != nil) {
 			inv.Details.Note = strings.TrimSpace(inv.Details.Note + "\n" + note)
 			if g.coverage == nil && g.How == ledger.Restored {
 				note += " If the restore has written a lost-TENANT.json, first run `creto usage restore` with it."
@@ -42,7 +42,7 @@ func (s *Service) noteRestores(ctx context.Context, period *verify.CompletenessH
 }
 
 // notes returns the sentences for an invoice of [from, to).
-func (g *gap) notes(from, to int64) (notes []string) {
+func (g *gap) notes(from, to int64, byEventTime bool) (notes []string) {
 	text := func(ns int64) string { return time.Unix(0, ns).UTC().Format("2006-01-02 15:04:05 UTC") }
 	unknown, c := g.Cutoff, g.coverage
 	if c != nil && c.Complete {
@@ -51,7 +51,7 @@ func (g *gap) notes(from, to int64) (notes []string) {
 	if unknown < to && from < g.Resumed {
 		notes = append(notes, fmt.Sprintf("Usage from %s to %s is unknown after a failure of the ledger, and may be missing from this invoice.", text(unknown), text(g.Resumed)))
 	}
-	if g.recorded == 0 {
+	if inOwnPeriod := byEventTime && g.recorded-g.Cutoff <= int64(invoice.MaxDelay); g.recorded == 0 || inOwnPeriod {
 		return notes
 	}
 	// Senders can replay from the restore on, and the command can run more than once.

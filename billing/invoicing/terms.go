@@ -81,6 +81,9 @@ func (s *Service) fetchTerms(ctx context.Context, req *DraftRequest, meters []ag
 			return err
 		}
 		t.Known, t.Finalized, t.Without, t.Restated, t.Shifts = earlier.Known, earlier.Finalized, earlier.Reversed, earlier.Restated, earlier.Shifts
+		if t.Finalized != nil {
+			t.EventTime = invoice.NewEventTime(*t.Finalized, h.From, h.To, used.Arrived)
+		}
 		if t.Funds, err = OpenFunds(ctx, cl, h.Tenant, customer, h.To); err != nil {
 			return err
 		}

@@ -71,7 +71,7 @@ of the customer's plan or the only active one. A date is then midnight in the cu
 	o.register(c)
 	o.registerTerms(c)
 	f := c.Flags()
-	f.StringVar(&o.from, "from", "", "without --log: start of the period, by commit time")
+	f.StringVar(&o.from, "from", "", "without --log: start of the period")
 	f.StringVar(&o.to, "to", "", "without --log: end of the period (exclusive)")
 	f.StringVar(&o.customer, "customer", "", "name, ID, external ID or customer:ID of the customer to bill (default: price all of the tenant's usage)")
 	f.StringVar(&o.out, "out", "", "JSON file to create")

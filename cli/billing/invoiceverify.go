@@ -32,7 +32,8 @@ fees, wallet balances and prices are the recorded ones. It reports the first fig
 match, and lists under "unchecked" what rests on the issuer's statement.
 
 An auditor can pass the period's exported log and the price book instead. That also shows that no
-event is missing, but it checks the issue record only with a connection to the cluster.
+event is missing, but it checks the issue record only with a connection to the cluster. If the
+invoice has usage that arrived after its period, the log must reach terms.event_time.arrived.
 
 The exit code is 14 if the invoice does not follow from the evidence, and 15 if it does but an earlier
 release computed a wrong amount. Unchecked inputs do not change the exit code.`,

@@ -48,7 +48,7 @@ func newUsageAddCmd(env *cmdenv.Env) *cobra.Command {
 		from, to uint64
 
 		subscription, customer string // as another system names them
-		answer                 string
+		answer, time           string
 	}
 	c := &cobra.Command{
 		Use: "add METER=N…", Short: "Record usage",
@@ -59,6 +59,9 @@ func newUsageAddCmd(env *cmdenv.Env) *cobra.Command {
 --external-subscription and --external-customer select the customer by an ID from another
 system. Usage for an unknown ID is kept until you map the ID to a customer. These flags require
 a delegation that covers the root account.
+
+--time says when the usage happened. An invoice counts it then, up to 35 days before it is
+recorded. Quotas and budgets count it now.
 
 A --dim is logged permanently only if a meter, price or policy declares it. Any other is stored
 in an erasable addendum, where prices and queries cannot use it.` + amountHelp,
@@ -93,14 +96,18 @@ in an erasable addendum, where prices and queries cannot use it.` + amountHelp,
 			if _, err := b.Encode(); err != nil {
 				return exit.UsageError(err)
 			}
+			when, err := usageTime(o.time)
+			if err != nil {
+				return err
+			}
 			if o.subscription != "" || o.customer != "" {
 				if o.lease != 0 || o.subscription != "" && o.customer != "" {
 					return exit.UsageError(errors.New("use only one of --lease, --external-subscription and --external-customer"))
 				}
-				return externalUsage(c.Context(), env, &b, o.subscription, o.customer)
+				return externalUsage(c.Context(), env, &b, o.subscription, o.customer, when)
 			}
 			return signing.Act(c.Context(), env, signing.ByActor, func(ctx context.Context, w *signing.Actor) error {
-				r, err := w.UsageWith(ctx, b)
+				r, err := w.UsageWith(ctx, b, when...)
 				if err != nil {
 					return err
 				}
@@ -115,6 +122,7 @@ in an erasable addendum, where prices and queries cannot use it.` + amountHelp,
 	}
 	f := c.Flags()
 	f.StringArrayVar(&o.dims, "dim", nil, "dimension as NAME=VALUE; logged only if it is declared (repeatable)")
+	f.StringVar(&o.time, "time", "", "when the usage happened: RFC 3339, or a duration ago (default: now)")
 	f.Uint64Var(&o.lease, "lease", 0, "lease to charge")
 	f.Uint64Var(&o.from, "from-seq", 0, "sequence number of the first spend from the lease")
 	f.Uint64Var(&o.to, "to-seq", 0, "sequence number after the last spend from the lease")
@@ -122,6 +130,21 @@ in an erasable addendum, where prices and queries cannot use it.` + amountHelp,
 	f.StringVar(&o.subscription, "external-subscription", "", "charge the subscription with this external ID")
 	f.StringVar(&o.customer, "external-customer", "", "charge the customer with this external ID or subject")
 	return c
+}
+
+// usageTime parses --time. It refuses a date alone, whose midnight in UTC can be in another month for the customer.
+func usageTime(text string) ([]creto.EventOption, error) {
+	if text == "" {
+		return nil, nil
+	}
+	if ago, err := time.ParseDuration(text); err == nil && ago >= 0 {
+		return []creto.EventOption{creto.WithClientTime(time.Now().Add(-ago))}, nil
+	}
+	if _, err := time.Parse(time.RFC3339Nano, text); err != nil {
+		return nil, exit.UsageError(fmt.Errorf("--time %q is not a time with a zone", text), "use 2026-11-25T08:00:00Z, or a duration before now such as 90m")
+	}
+	at, err := cmdenv.ParseTime("--time", text, time.Now())
+	return []creto.EventOption{creto.WithClientTime(at)}, err
 }
 
 // maxAnswer bounds a model's answer, in bytes.

@@ -37,7 +37,7 @@ func newUsageRestoreCmd(env *cmdenv.Env) *cobra.Command {
 lost-TENANT.json that a restore has written beside its checklist.
 
 Each event counts once, even if you repeat the command or the sender replays it. Like any late usage,
-it is billed in the period in which it is recorded, and charged to that period's quotas. It is not
+it is billed in its own month for up to 35 days, and charged to the current quotas. It is not
 sent to Stripe again. "unbilled" counts the events that did not count in the lost log either, such as
 reversed usage and refused replays.
 

@@ -61,8 +61,9 @@ var events = []struct {
 	do     func(*story) bool
 }{
 	{"wait", 12, (*story).wait},
-	{"use", 10, func(s *story) bool { return s.use(false) }},
-	{"use an external ID", 4, func(s *story) bool { return s.use(true) }},
+	{"use", 8, func(s *story) bool { return s.use(false, s.now) }},
+	{"use an external ID", 3, func(s *story) bool { return s.use(true, s.now) }},
+	{"report late", 6, (*story).reportLate},
 	{"reverse", 4, (*story).reverse},
 	{"assign", 3, (*story).assign},
 	{"subscribe", 3, (*story).subscribe},
@@ -137,14 +138,25 @@ func (s *story) external() nhi.Digest {
 	return kind.External(s.p.Tenant, kind.ExternalSubscription, "x")
 }
 
-func (s *story) use(external bool) bool {
+// reportLate reports usage of up to 45 days ago.
+func (s *story) reportLate() bool {
+	at := s.now.Add(-time.Duration(1+s.random.IntN(45*24)) * time.Hour).Add(-30 * time.Second)
+	return at.After(s.first.Add(day)) && s.use(s.random.IntN(3) == 0, at)
+}
+
+// use reports usage with its sender's time.
+func (s *story) use(external bool, at time.Time) bool {
 	u, p := &use{at: s.now, units: int64(1 + s.random.IntN(60)), external: external}, s.p
+	if s.upgraded && s.now.Sub(at) <= 35*day {
+		u.at = at
+	}
 	e := p.Event(p.Authority, kind.Usage, kind.UsageBody{Quantities: []verify.Quantity{{Meter: "units", N: uint64(u.units)}}})
 	if e.Event.Account = p.customer; external {
 		e = p.Event(p.Authority, kind.ExternalUsage, kind.ExternalUsageBody{External: s.external(), Quantities: map[string]uint64{"units": uint64(u.units)}})
 		e.Event.Account = p.Tenant
 	}
-	s.say("use %d, external: %t", u.units, external)
+	e.Event.ClientTime = at.UnixNano()
+	s.say("use %d at %s, external: %t", u.units, at.Format("Jan 2 15:04"), external)
 	s.leaves[u], s.a.usage = p.accepted(p.Submit(e)[0]), append(s.a.usage, u)
 	return true
 }
@@ -407,7 +419,7 @@ func (s *story) runLate() bool {
 		return false
 	}
 	r := must(cretov1.NewInvoiceServiceClient(s.p.conn).PreviewInvoice(s.p.T.Context(), s.request(s.next)))
-	if r.GetNothingToBill() || ![]func() bool{s.reverse, s.assign, s.subscribe, s.changePlan}[s.random.IntN(4)]() {
+	if r.GetNothingToBill() || ![]func() bool{s.reverse, s.assign, s.subscribe, s.changePlan, s.reportLate}[s.random.IntN(5)]() {
 		return false
 	}
 	inv := must(invoicing.Parse([]byte(r.GetDocument())))
@@ -480,7 +492,7 @@ func tell(t *testing.T, seed uint64, seen map[string]int) (problem string) {
 			seen[e.name]++
 		}
 	}
-	s.use(false) // so that the last month has an invoice
+	s.use(false, s.now) // so that the last month has an invoice
 	s.goTo(s.a.month(s.now).AddDate(0, 1, 1))
 	s.run()
 	return ""
