@@ -70,7 +70,7 @@ func TestStoredCorrectionVerifies(t *testing.T) {
 	}
 }
 
-func withoutTax(o *cretov1.InvoiceOptions) { o.Taxes = nil }
+func withoutTax(o *cretov1.InvoiceOptions) { o.Taxes = []*cretov1.InvoiceRate{{Name: "none"}} }
 
 func asIs(cl invoicing.Client) invoicing.Client { return cl }
 

@@ -27,6 +27,7 @@ type batch struct {
 	*session
 	options       *options
 	includeIssued bool
+	keepsTaxes    bool // each draft gets the rates of its customer's last invoice
 	// emit receives each result, with its invoice if it has one.
 	emit func(*cretov1.InvoiceResult, *invoice.Invoice) error
 }
@@ -357,5 +358,10 @@ func (b *batch) finish(ctx context.Context, j *job) error {
 	r := j.result()
 	r.Warnings = j.warnings
 	r.NothingToBill = len(inv.Items)+len(inv.Unpriced)+len(inv.Terms.Fees)+len(inv.Terms.Funds)+len(inv.Terms.Restated) == 0 && inv.Terms.Billed == nil
+	if b.keepsTaxes && !r.NothingToBill {
+		if err := b.keepTaxes(ctx, j, inv); err != nil {
+			return err
+		}
+	}
 	return b.emit(r, inv)
 }

@@ -42,6 +42,9 @@ func parseOptions(period string, p *cretov1.InvoiceOptions) (o *options, err err
 		}
 	}
 	for _, r := range p.GetTaxes() {
+		if noTax(p.GetTaxes()) {
+			break
+		}
 		percent, err := price.Parse(r.GetPercent())
 		if err != nil || percent.Sign() < 0 || r.GetAmount() != "" {
 			return nil, problem(invoicing.Invalid, "tax %q needs a percent that is not negative, and no amount", r.GetName())

@@ -62,7 +62,7 @@ type Server interface {
 func New(cfg Config) Server { return &service{Config: cfg} }
 
 // draft runs a batch, first forcing a checkpoint if its period has none after it.
-func (s *service) draft(ctx context.Context, req *cretov1.DraftInvoicesRequest, progress scan.Progress, emit func(*cretov1.InvoiceResult, *invoice.Invoice) error) (nobody int, err error) {
+func (s *service) draft(ctx context.Context, req *cretov1.DraftInvoicesRequest, keepsTaxes bool, progress scan.Progress, emit func(*cretov1.InvoiceResult, *invoice.Invoice) error) (nobody int, err error) {
 	o, err := parseOptions(req.GetPeriod(), req.GetOptions())
 	if err != nil {
 		return 0, err
@@ -73,7 +73,7 @@ func (s *service) draft(ctx context.Context, req *cretov1.DraftInvoicesRequest, 
 				r.Read = x.info
 				return emit(r, inv)
 			}
-			nobody, err = (&batch{session: x, options: o, includeIssued: req.GetIncludeIssued(), emit: withRead}).run(ctx, req.GetCustomers())
+			nobody, err = (&batch{session: x, options: o, includeIssued: req.GetIncludeIssued(), keepsTaxes: keepsTaxes, emit: withRead}).run(ctx, req.GetCustomers())
 			return err
 		})
 		unsealed, ok := errors.AsType[*unsealedError](err)
@@ -108,7 +108,7 @@ func (s *service) DraftInvoices(req *cretov1.DraftInvoicesRequest, stream grpc.S
 		return &cretov1.DraftInvoicesResponse{Progress: &cretov1.Progress{Done: done, Total: total}}
 	}
 	nobody, err := scan.Run(s.Scans, stream, req.GetTenant(), news, func(p scan.Progress) (int, error) {
-		return s.draft(stream.Context(), req, p, func(r *cretov1.InvoiceResult, inv *invoice.Invoice) error {
+		return s.draft(stream.Context(), req, false, p, func(r *cretov1.InvoiceResult, inv *invoice.Invoice) error {
 			if err := setDocument(r, inv); err != nil {
 				return err
 			}
@@ -128,7 +128,7 @@ func (s *service) draftOne(ctx context.Context, req *cretov1.InvoiceRequest, inc
 	one := &cretov1.DraftInvoicesRequest{
 		Tenant: req.GetTenant(), Customers: [][]byte{req.GetCustomer()}, Period: req.GetPeriod(), Options: req.GetOptions(), IncludeIssued: includeIssued,
 	}
-	_, err = s.draft(ctx, one, progress, func(r *cretov1.InvoiceResult, i *invoice.Invoice) error {
+	_, err = s.draft(ctx, one, len(req.GetOptions().GetTaxes()) == 0, progress, func(r *cretov1.InvoiceResult, i *invoice.Invoice) error {
 		result, inv = r, i
 		return nil
 	})

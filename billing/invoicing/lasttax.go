@@ -35,7 +35,10 @@ func (s *Service) LastTaxes() TaxHook {
 				issued, err = invoicesByCustomer(ctx, cl, tenant)
 			}
 			if err == nil {
-				taxes, err = firstTaxes(ctx, cl, tenant, issued[inv.Terms.Customer])
+				taxes, err = LastTaxesOf(issued[inv.Terms.Customer], func(record *cretov1.Invoice) (*invoice.Invoice, error) {
+					last, _, err := FetchDocument(ctx, cl, tenant, record.GetNumber())
+					return last, err
+				})
 			}
 			return err
 		})
@@ -43,14 +46,13 @@ func (s *Service) LastTaxes() TaxHook {
 	}
 }
 
-// invoicesByCustomer returns each customer's invoices, the one that was issued last first.
+// invoicesByCustomer returns each customer's invoices.
 func invoicesByCustomer(ctx context.Context, cl Client, tenant nhi.ID) (map[string][]*cretov1.Invoice, error) {
 	req := &cretov1.ListInvoicesRequest{Tenant: tenant[:], PageSize: 500}
 	all, err := paging.All(ctx, cretov1.NewBillingServiceClient(cl).ListInvoices, req, (*cretov1.ListInvoicesResponse).GetInvoices)
 	if err != nil {
 		return nil, err
 	}
-	slices.SortFunc(all, func(a, b *cretov1.Invoice) int { return cmp.Compare(b.GetIssuedIndex(), a.GetIssuedIndex()) })
 	byCustomer := make(map[string][]*cretov1.Invoice)
 	for _, record := range all {
 		id := idString(record.GetCustomer())
@@ -59,17 +61,19 @@ func invoicesByCustomer(ctx context.Context, cl Client, tenant nhi.ID) (map[stri
 	return byCustomer, nil
 }
 
-// firstTaxes returns the rates of the first invoice of a list. It skips a void one without a document,
-// as a restore leaves it, if another follows.
-func firstTaxes(ctx context.Context, cl Client, tenant nhi.ID, records []*cretov1.Invoice) ([]price.Tax, error) {
-	for i, record := range records {
-		inv, _, err := FetchDocument(ctx, cl, tenant, record.GetNumber())
-		switch missing := creto.NotFound(err); {
-		case err == nil:
-			return taxesOf(inv)
+// LastTaxesOf returns the rates of the invoice that was issued last. It skips a void one without a
+// document, as a restore leaves it, if another precedes it. read can return nil for a missing document.
+func LastTaxesOf(records []*cretov1.Invoice, read func(*cretov1.Invoice) (*invoice.Invoice, error)) ([]price.Tax, error) {
+	latestFirst := func(a, b *cretov1.Invoice) int { return cmp.Compare(b.GetIssuedIndex(), a.GetIssuedIndex()) }
+	for i, record := range slices.SortedFunc(slices.Values(records), latestFirst) {
+		inv, err := read(record)
+		switch missing := inv == nil && err == nil || creto.NotFound(err); {
 		case missing && record.GetState() == billing.Void.String() && i+1 < len(records):
 		case missing || limits.Denied(err):
-			return nil, newError(UnknownTax, "cannot read the tax rates of the customer's last invoice, %s: %s", record.GetNumber(), status.Convert(err).Message())
+			why := status.Convert(cmp.Or[error](err, MissingDocument(record))).Message()
+			return nil, newError(UnknownTax, "cannot read the tax rates of the customer's last invoice, %s: %s", record.GetNumber(), why)
+		case err == nil:
+			return taxesOf(inv)
 		default:
 			return nil, err
 		}
