@@ -29,6 +29,11 @@ var Breaks = []Break{
 		New:       "! exec " + addModel + "soon",
 	},
 	{Changelog: bookKinds, Test: "TestCommandsAndFlags", Report: "creto price mark: removed"},
+	{
+		Changelog: "To verify such an invoice with `--log`, repeat `--book`.",
+		Test:      "TestCommandsAndFlags",
+		Report:    "creto invoice verify --book: got {Shorthand: Type:stringArray Default:}, want {Shorthand: Type:string Default:}",
+	},
 	{Changelog: "`--at-time-of-use` is gone", Test: "TestCommandsAndFlags", Report: "creto usage cost --at-time-of-use: removed"},
 	script(bookKinds, "price_mark.txt", "id: sales\n", "id: sales\nkind: sales\n"),
 	script(bookKinds, "price_mark.txt", "! exec creto usage cost\n", ""),
