@@ -34,8 +34,8 @@ type Usage struct {
 	Dims map[string]string `protobuf:"bytes,3,rep,name=dims,proto3" json:"dims,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// Account to charge. Optional if the token is bound to an account.
 	Account []byte `protobuf:"bytes,4,opt,name=account,proto3" json:"account,omitempty"`
-	// Time on the caller's clock. 0 means now. Used to detect possible replays of pruned events, and
-	// by meters that order events by event time.
+	// Time on the caller's clock. 0 means now. Invoices count the usage then, if that is at most 35
+	// days ago. Also used to detect replays of pruned events, and by meters that order by event time.
 	TimeNs int64 `protobuf:"varint,5,opt,name=time_ns,json=timeNs,proto3" json:"time_ns,omitempty"`
 	// For proxies: SHA-256 of the original request. If set, retries are compared by this digest
 	// instead of by this message.

@@ -112,16 +112,16 @@ func (x *InvoiceRequest) GetCustomerText() string {
 // InvoiceOptions are the optional inputs of an invoice. Amounts are decimal strings.
 type InvoiceOptions struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Start of the period by commit time, instead of a calendar month.
+	// Start of the period, instead of a calendar month.
 	FromNs *int64 `protobuf:"varint,1,opt,name=from_ns,json=fromNs,proto3,oneof" json:"from_ns,omitempty"`
 	// End of the period (exclusive). Requires from_ns. Default: now, which makes a preview.
 	ToNs int64 `protobuf:"varint,2,opt,name=to_ns,json=toNs,proto3" json:"to_ns,omitempty"`
-	// ID of the price book. Default: the book of the customer's plan, or else the only active book
+	// ID of the price book. Default: the books of the customer's plans, or else the only active book
 	// in the customer's currency. The version in force at the end of the period is used.
 	BookId string `protobuf:"bytes,3,opt,name=book_id,json=bookId,proto3" json:"book_id,omitempty"`
 	// A price book as JSON, instead of a stored one.
 	Book string `protobuf:"bytes,4,opt,name=book,proto3" json:"book,omitempty"`
-	// Percentages of the net amount.
+	// Percentages of the net amount, or one named none. Default except in DraftInvoices: the last invoice's.
 	Taxes     []*InvoiceRate `protobuf:"bytes,5,rep,name=taxes,proto3" json:"taxes,omitempty"`
 	Discounts []*InvoiceRate `protobuf:"bytes,6,rep,name=discounts,proto3" json:"discounts,omitempty"`
 	// Extra lines, before tax.
