@@ -14,6 +14,7 @@ import (
 	"github.com/creto-systems/creto/cli/cmdenv"
 	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/cli/signing"
+	"github.com/creto-systems/creto/evidence"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/genai"
 	"github.com/creto-systems/creto/meter/kind"
@@ -107,7 +108,7 @@ in an erasable addendum, where prices and queries cannot use it.` + amountHelp,
 				return externalUsage(c.Context(), env, &b, o.subscription, o.customer, when)
 			}
 			return signing.Act(c.Context(), env, signing.ByActor, func(ctx context.Context, w *signing.Actor) error {
-				r, err := w.UsageWith(ctx, b, when...)
+				r, err := w.UsageWith(ctx, b, orLedgerTime(ctx, w, when)...)
 				if err != nil {
 					return err
 				}
@@ -145,6 +146,18 @@ func usageTime(text string) ([]creto.EventOption, error) {
 	}
 	at, err := cmdenv.ParseTime("--time", text, time.Now())
 	return []creto.EventOption{creto.WithClientTime(at)}, err
+}
+
+// orLedgerTime dates usage without --time by the ledger if that is ahead of this machine, as it is after
+// "creto dev clock advance". Otherwise invoices would count the usage in an earlier month.
+func orLedgerTime(ctx context.Context, w *signing.Actor, when []creto.EventOption) []creto.EventOption {
+	if len(when) > 0 {
+		return when
+	}
+	if now, err := evidence.LedgerTime(ctx, w.Client); err == nil && now.After(time.Now()) {
+		return []creto.EventOption{creto.WithClientTime(now)}
+	}
+	return nil
 }
 
 // maxAnswer bounds a model's answer, in bytes.

@@ -45,7 +45,7 @@ func externalUsage(ctx context.Context, env *cmdenv.Env, u *kind.UsageBody, subs
 			return exit.UsageError(err)
 		}
 		p := names.Personal{ExternalIDs: []string{text}}
-		r, err := w.Do(ctx, kind.ExternalUsage, body, append(slices.Concat(p.Addendum(), undeclared, opts), creto.WithAccount(w.Tenant()))...)
+		r, err := w.Do(ctx, kind.ExternalUsage, body, append(slices.Concat(p.Addendum(), undeclared, orLedgerTime(ctx, w, opts)), creto.WithAccount(w.Tenant()))...)
 		if err != nil {
 			return err
 		}
