@@ -41,7 +41,7 @@ type AgentConfig struct {
 	Submit func(context.Context, *cretov1.SubmitRequest) ([]*Result, error)
 	// Unnumbered, if it is set, is asked before each event whether that gets the option [Unnumbered].
 	Unnumbered func() bool
-	// Random draws ids and nonces; nil = crypto/rand. Now is the clock of client times, which decide nothing; nil = time.Now.
+	// Random draws ids and nonces; nil = crypto/rand. Now is the clock of client times, which date usage on invoices; nil = time.Now.
 	Random io.Reader
 	Now    func() time.Time
 }
