@@ -105,11 +105,12 @@ func TestRunInPublicRepository(t *testing.T) {
 	wantText(t, r.stderr, "creto sandbox fetch "+id)
 
 	t.Log("A failed program keeps its exit code, and a missing one is no success.")
-	r = job.try(t, "run", "--sandbox", "coder", "-o", "json", "--", "sh", "-c", "exit 3")
+	elsewhere := ada.with("CI=true")
+	r = elsewhere.try(t, "run", "--sandbox", "coder", "-o", "json", "--", "sh", "-c", "exit 3")
 	wantText(t, r.String(), "(exit code 3)", "has failed")
 	wantNone(t, "the job's log", r.stdout+r.stderr, "not-found")
-	missing := find(t, job.try(t, "run", "--sandbox", "coder", "--", "no-such-program").stderr, `creto: run (\d+)`)
-	wantText(t, ada.shell.try(t, "sandbox", "show", missing).String(), "failed before its program started")
+	missing := find(t, elsewhere.try(t, "run", "--sandbox", "coder", "--", "no-such-program").stderr, `creto: run (\d+)`)
+	wantText(t, ada.try(t, "sandbox", "show", missing).String(), "failed before its program started")
 
 	t.Log("The guide's job starts a round only for a person who can write.")
 	s.Call(gitea.Admin, "PUT "+shopAPI+"/collaborators/cleo", object{"permission": "write"}, nil)
