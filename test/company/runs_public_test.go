@@ -106,10 +106,10 @@ func TestRunInPublicRepository(t *testing.T) {
 
 	t.Log("A failed program keeps its exit code, and a missing one is no success.")
 	elsewhere := ada.with("CI=true")
-	r = elsewhere.try(t, "run", "--sandbox", "coder", "-o", "json", "--", "sh", "-c", "exit 3")
-	wantText(t, r.String(), "(exit code 3)", "has failed")
-	wantNone(t, "the job's log", r.stdout+r.stderr, "not-found")
-	missing := find(t, elsewhere.try(t, "run", "--sandbox", "coder", "--", "no-such-program").stderr, `creto: run (\d+)`)
+	r = elsewhere.try(t, "run", "--sandbox", "coder", "-o", "json", "--", "claude", "--no-such-flag")
+	wantText(t, r.String(), "(exit code 1)", "has failed")
+	wantNone(t, "the job's log", r.stdout+r.stderr, `"name"`, "no-such-flag")
+	missing := find(t, elsewhere.try(t, "run", "--sandbox", "coder", "--", "/missing/claude").stderr, `creto: run (\d+)`)
 	wantText(t, ada.try(t, "sandbox", "show", missing).String(), "failed before its program started")
 
 	t.Log("The guide's job starts a round only for a person who can write.")
