@@ -24,14 +24,14 @@ type lot struct {
 }
 
 // add appends a bill to the lot's.
-func (l *lot) add(b price.Bill) {
-	l.bill.Exact, l.bill.Lines = l.bill.Exact.Add(b.Exact), append(l.bill.Lines, b.Lines...)
+func (c *lot) add(b price.Bill) {
+	c.bill.Exact, c.bill.Lines = c.bill.Exact.Add(b.Exact), append(c.bill.Lines, b.Lines...)
 }
 
 // less takes an amount off the lot's bill, in one step.
-func (l *lot) less(step price.Step, part string, amount price.Decimal) {
+func (c *lot) less(step price.Step, part string, amount price.Decimal) {
 	if !amount.IsZero() {
-		l.add(price.Bill{Exact: amount.Neg(), Lines: []price.Line{{Part: part, Step: step, Amount: amount.Neg()}}})
+		c.add(price.Bill{Exact: amount.Neg(), Lines: []price.Line{{Part: part, Step: step, Amount: amount.Neg()}}})
 	}
 }
 
