@@ -39,24 +39,31 @@ func newHeldLogin() *heldLogin {
 		return l.grant, nil
 	}
 	source.refresh = func(_ context.Context, old *Grant) (*Grant, error) {
-		l.mu.Lock()
+		l.mu.Lock() // like the lock of a stored login, it keeps a sign-in out of a refresh
+		defer l.mu.Unlock()
+		if l.grant != old {
+			return l.grant, nil
+		}
 		failure := l.failure
 		if failure == errExpired {
 			l.failure = &Refusal{Reason: "this login has ended"}
 		}
-		l.mu.Unlock()
 		if failure != nil {
 			return nil, failure
 		}
-		return l.signIn(old.Details.Link), nil
+		return l.signInLocked(old.Details.Link), nil
 	}
 	l.Holder = source.Hold(l.grant, source.Grant)
 	return l
 }
 
-func (l *heldLogin) signIn(link string) *Grant {
+func (l *heldLogin) signIn(link string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	l.signInLocked(link)
+}
+
+func (l *heldLogin) signInLocked(link string) *Grant {
 	l.tokens++
 	l.failure = nil
 	l.grant = &Grant{Token: fmt.Sprint("token", l.tokens), Issued: wallClock(), Expires: wallClock().Add(time.Hour), Details: creto.TokenDetails{Link: link}}
