@@ -32,6 +32,8 @@ type Book struct {
 	Charges       []Charge `json:"charges"`
 	// ModelTable lists the unit prices of models. Set it with SetModels.
 	ModelTable *ModelTable `json:"model_table,omitempty"`
+	// Partial is set if the book was made from an Excerpt.
+	Partial *Partial `json:"-"`
 }
 
 // OnePerson is the Approval of a book that needs no second person. It is part of the book's hash, so
@@ -264,6 +266,9 @@ func canonical(v any, extra map[string]any) []byte {
 
 // Hash returns the SHA-256 of the canonical encoding: the name under which people agree to a book.
 func (b *Book) Hash() [sha256.Size]byte {
+	if b.Partial != nil {
+		return b.Partial.hash
+	}
 	t := b.ModelTable
 	if t == nil || t.index == nil {
 		return sha256.Sum256(b.Canonical())

@@ -81,6 +81,9 @@ func (c *Charge) Idle() bool {
 // book if several do. The model table comes next, and then its families. A ceiling covers the rest, except for models that the
 // table lists. The error is an *UnpricedError.
 func (b *Book) Find(meter string, of map[string]string) (*Charge, error) {
+	if b.Partial != nil {
+		return b.Partial.find(meter, of)
+	}
 	var found *Charge
 	var derived []Charge
 	for i := 0; i < len(b.Charges); i++ {

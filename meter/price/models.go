@@ -15,6 +15,8 @@ const (
 	dimProvider = "provider"
 )
 
+const reasonNoRate = "the price book lists this model without a price for this usage"
+
 // Bounds of a model table.
 const (
 	maxModelNames   = 100_000
@@ -268,7 +270,7 @@ func (t *ModelTable) find(meter string, of map[string]string) (n int, reason str
 	if n, ok := t.index.charge[m.rate(of)][meter]; ok {
 		return n, ""
 	}
-	return -1, "the price book lists this model without a price for this usage"
+	return -1, reasonNoRate
 }
 
 // rate returns the rate that applies to usage, or nil.
