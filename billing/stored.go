@@ -76,6 +76,14 @@ func BookText(v ledger.View, hash nhi.Digest) ([]byte, bool) {
 	return readParts(v, hash, parts[0]), true
 }
 
+// documentDigest returns the digest of the document of an invoice.issue event, or zero.
+func documentDigest(ev *nhi.Event) (digest nhi.Digest) {
+	if len(ev.Addenda) > 0 {
+		digest = ev.Addenda[0]
+	}
+	return digest
+}
+
 // aboutInvoices gives an erasure the stored invoices of a customer, which contain its name and
 // address. The subject is the customer's ID or its account.
 func aboutInvoices(v ledger.View, subject nhi.ID, from uint64, fn func(index uint64) bool) {

@@ -84,10 +84,10 @@ func BookStored(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.I
 // Pack encodes an invoice as the addendum of its issue event. It returns nil if that is too large.
 func Pack(inv *invoice.Invoice) []byte {
 	text, err := json.Marshal(inv)
-	if err != nil {
+	if err != nil || len(text) > MaxDocument {
 		return nil
 	}
-	if packed := gzipbytes.Compress(text); len(packed) <= nhi.MaxAddendumBytes {
+	if packed := gzipbytes.Compress(text); len(packed) <= nhi.MaxLargeAddendumBytes {
 		return packed
 	}
 	return nil
