@@ -58,7 +58,9 @@ func (d *Draft) lots(inv *Invoice, p Period) (list []*lot, err error) {
 }
 
 func (d *Draft) newLot(c *charged) *lot {
-	l := &lot{charged: c, content: d.book, recurring: d.meters[c.charge.Meter].def.Recurring}
+	m := d.meters[c.charge.Meter]
+	m.billed = append(m.billed, c.charge.ID)
+	l := &lot{charged: c, content: d.book, recurring: m.def.Recurring}
 	if d.schedule != nil {
 		l.book = d.schedule.own
 	}

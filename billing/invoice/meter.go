@@ -29,6 +29,8 @@ type meterOf struct {
 
 	windowed bool // the terms have an Allowance for it
 
+	billed []string // IDs of its charges that have a lot
+
 	def   aggregate.Meter
 	rule  *aggregate.Rule // nil: the sum of what is reported under its name
 	scale uint8           // at which it is added up

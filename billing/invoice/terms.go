@@ -29,6 +29,8 @@ type Terms struct {
 	Subscribed bool `json:"subscribed,omitempty"`
 	// Prices is set if several books or versions apply within the log. The last is the invoice's book.
 	Prices []Pricing `json:"prices,omitempty"`
+	// Charges has what the invoice uses of each of its books. Invoices of release 0.8 and earlier have none.
+	Charges []price.Excerpt `json:"charges,omitempty"`
 	// Billed is set if earlier invoices have billed a part of the same month: then this one goes on where they ended.
 	Billed *Billed `json:"billed,omitempty"`
 	// Interim says that the billing period goes on after this invoice: minimums, true-ups of charges, volume prices and fixed prices in arrears wait.

@@ -95,7 +95,10 @@ func (p *prover) begin(ctx context.Context, position int, inv *invoice.Invoice, 
 	if _, _, known := customer.LookupCustomer(p.view, who, versions.Latest); err != nil || !known {
 		return nil, problem(invoicing.UnknownName, "customer %q does not exist", inv.Terms.Customer)
 	}
-	header := &invoicing.EvidenceHeader{Book: p.pack(src.Book), Zone: p.tenant.Zone, Issued: inv.Details.Number != ""}
+	header := &invoicing.EvidenceHeader{Zone: p.tenant.Zone, Issued: inv.Details.Number != ""}
+	if !inv.Terms.HasCharges() {
+		header.Book = p.pack(src.Book)
+	}
 	end := p.published
 	if header.Issued {
 		record, err := p.record(ctx, inv.Details.Number)
@@ -107,22 +110,24 @@ func (p *prover) begin(ctx context.Context, position int, inv *invoice.Invoice, 
 		}
 	}
 	f := &evidenceFile{position: position, reader: log.reader}
-	books, err := p.addRestated(ctx, f.reader, header, inv, end)
-	if err != nil {
+	shown := new(disclosure)
+	if err := shown.add(inv, src.Book); err != nil {
 		return nil, err
 	}
-	packed := []*price.Book{src.Book}
-	for _, b := range appendBooks(books, inv.Terms) {
-		if !slices.Contains(packed, b) {
-			packed, header.Books = append(packed, b), append(header.Books, p.pack(b))
-		}
+	if err := p.addRestated(ctx, f.reader, shown, header, inv, end); err != nil {
+		return nil, err
 	}
 	records, zones, err := p.records(ctx, who, invoice.Meters(invoice.AllCharges(src.Book, inv.Terms)), end)
 	if err != nil {
 		return nil, err
 	}
 	f.reader.extra = slices.Sorted(slices.Values(append(f.reader.extra, records...)))
-	f.reader.visit = func(leaf *verify.Leaf, raw, payload []byte) error { return p.add(f, leaf.Index, raw, payload) }
+	f.reader.visit = func(leaf *verify.Leaf, raw, payload []byte) error {
+		if inv.Terms.HasCharges() && !shown.admit(leaf, payload) {
+			return nil
+		}
+		return p.add(f, leaf.Index, raw, payload)
+	}
 	header.Rules = p.zoneRules(zones)
 
 	proven := end
@@ -157,16 +162,9 @@ func (p *prover) pack(book *price.Book) []byte {
 	return p.packed[book]
 }
 
-func appendBooks(books []*price.Book, t *invoice.Terms) []*price.Book {
-	for _, x := range t.Prices {
-		books = append(books, x.Content)
-	}
-	return books
-}
-
 // addRestated selects the leaves of the months that an invoice restates, unless some are gone, and the
-// reversals before end that its terms name. It returns the books of those months.
-func (p *prover) addRestated(ctx context.Context, r *reader, header *invoicing.EvidenceHeader, inv *invoice.Invoice, end uint64) (books []*price.Book, err error) {
+// reversals before end that its terms name.
+func (p *prover) addRestated(ctx context.Context, r *reader, shown *disclosure, header *invoicing.EvidenceHeader, inv *invoice.Invoice, end uint64) error {
 	var more reader
 	var reversed []uint64
 	complete := len(inv.Terms.Restated) > 0
@@ -181,22 +179,21 @@ func (p *prover) addRestated(ctx context.Context, r *reader, header *invoicing.E
 			complete = false
 			break
 		} else if err != nil {
-			return nil, err
+			return err
 		}
 		more.ranges, more.extra = append(more.ranges, log.reader.ranges...), append(more.extra, log.reader.extra...)
 		reversed = append(reversed, x.Terms.Reversed...)
-		if x.Book != inv.Book {
-			books = append(books, src.Book)
+		if err := shown.add(earlier, src.Book); err != nil {
+			return err
 		}
-		books = appendBooks(books, x.Terms)
 	}
 	if !complete {
-		more, books, reversed = reader{}, nil, nil
+		more, reversed = reader{}, nil
 	}
 	header.Restated = complete
 	r.ranges, r.extra = append(r.ranges, more.ranges...), append(r.extra, more.extra...)
 	if reversed = append(reversed, inv.Terms.Reversed...); len(reversed) == 0 {
-		return books, nil
+		return nil
 	}
 	slices.Sort(reversed)
 	all, err := p.takenBack(ctx)
@@ -205,7 +202,7 @@ func (p *prover) addRestated(ctx context.Context, r *reader, header *invoicing.E
 			r.extra = append(r.extra, x.index)
 		}
 	}
-	return books, err
+	return err
 }
 
 // records returns the leaves before end that determine a customer's terms, and the time zones that

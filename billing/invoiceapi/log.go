@@ -102,7 +102,7 @@ func (s *session) logOf(ctx context.Context, inv *invoice.Invoice, src *invoicin
 		return nil, problem(invoicing.ArchiveLoss, "the archive has lost events of the invoice's period, %s; use the evidence that was downloaded earlier", l.span.lost)
 	}
 	l.header = header
-	l.reader, err = l.span.reader(inv.Terms, draft.Concerns)
+	l.reader, err = l.span.reader(inv.Terms, draft.Needs(inv))
 	return l, err
 }
 

@@ -92,7 +92,7 @@ func (s *Service) Check(ctx context.Context, src Source, earlier []Source) (*Che
 	if err != nil {
 		return nil, err
 	}
-	restated, err := checkRestated(ctx, src.Log, inv, &done)
+	restated, err := checkRestated(ctx, src, inv, &done)
 	if err != nil {
 		return nil, err
 	}
@@ -110,7 +110,7 @@ func (s *Service) Check(ctx context.Context, src Source, earlier []Source) (*Che
 	case done.issued: // the ledger accepts an invoice only under a book that is in force
 		r.State, r.BookStatus = WasIssued, InForce
 	}
-	r.Unverified = slices.Concat(done.unverified(inv), adjustments, restated)
+	r.Unverified = slices.Concat(done.unverified(inv), unverifiedCharges(src), adjustments, restated)
 	if credit := given.Details.Credit; credit != "" && !onLedger {
 		r.Unverified = append(r.Unverified, "that credit has paid "+credit+" of the total")
 	}
@@ -156,6 +156,10 @@ func (c *checked) unverified(inv *invoice.Invoice) (list []string) {
 		note(len(t.Discounts) > 0, "discounts")
 		note(!c.funds, "wallets and contracts")
 		note(len(t.Shifts) > 0, "by how much restated months change wallets and contracts")
+		note(t.Known != 0, "which records the invoice counts, and which it leaves to the next one (terms.known)")
+		note(t.Known != 0, "from which event on the rules of feature level 9 apply, if any (terms.finalized)")
+		note(t.EventTime != nil, "until when late usage counts on this invoice (terms.event_time)")
+		note(len(t.SellerCosts) > 0, "which meters are the issuer's costs, and are not billed (terms.seller_costs)")
 	}
 	for _, tax := range inv.Taxes {
 		note(true, "tax rate %q (%s%%)", tax.Name, tax.Percent)

@@ -113,6 +113,7 @@ func (s *Service) Finish(ctx context.Context, req *DraftRequest, draft *invoice.
 	inv.Details = req.Details
 	inv.Details.Salt = rand.Text()
 	if req.Customer != nil {
+		draft.StateCharges(inv)
 		if err := s.noteRestores(ctx, req.Log.Header(), inv); err != nil {
 			return nil, err
 		}
@@ -157,9 +158,11 @@ func (s *Service) Simulate(ctx context.Context, log Log, book *price.Book) (pric
 	return inv.Rated(book)
 }
 
-// Compute prices a log under a customer's terms, without taxes.
+// Compute prices a log under a customer's terms, without taxes. The result states its charges.
 func Compute(ctx context.Context, log Log, book *price.Book, meters []aggregate.Meter, terms *invoice.Terms) (*invoice.Invoice, error) {
-	return compute(ctx, log, book, meters, nil, terms)
+	stating := *terms
+	stating.Charges = []price.Excerpt{}
+	return compute(ctx, log, book, meters, nil, &stating)
 }
 
 // compute verifies a log and prices it. The invoice is one only if the log's proof holds.
@@ -172,7 +175,11 @@ func compute(ctx context.Context, log Log, book *price.Book, meters []aggregate.
 	if err != nil {
 		return nil, err
 	}
-	return finish(log.Header(), draft, taxes, leaves)
+	inv, err := finish(log.Header(), draft, taxes, leaves)
+	if err == nil && terms.HasCharges() {
+		draft.StateCharges(inv)
+	}
+	return inv, err
 }
 
 // openDraft returns a draft that is ready for leaves. A customer's opening state is in its terms.

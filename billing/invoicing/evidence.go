@@ -18,10 +18,10 @@ import (
 	"github.com/creto-systems/creto/nhi/canon"
 )
 
-// Evidence is the evidence file of one invoice: the price book, the issue record, and the
-// customer's events and billing records with a proof that the log contains them. It implements Log.
+// Evidence is the evidence file of one invoice: the issue record, and the customer's events and
+// billing records with a proof that the log contains them. It implements Log.
 type Evidence struct {
-	Book   *price.Book
+	Book   *price.Book    // from the invoice's charges, or from the file if the invoice has none
 	Report *verify.Report // of the proof that anchors the file
 
 	file    io.ReaderAt
@@ -31,7 +31,7 @@ type Evidence struct {
 	period  *verify.CompletenessHeader
 	until   int64 // the commit time before which the period has all its usage
 	leaves  uint64
-	books   []*price.Book // its own, and those of restated months
+	books   []*price.Book // from the invoice's charges
 	history *history      // set by Verify
 }
 
@@ -54,17 +54,16 @@ func OpenEvidence(file io.ReaderAt, inv *invoice.Invoice, trust *verify.Trust) (
 	if e.head, err = verify.DecodeHeadLeaf(e.proof.Head); err != nil {
 		return nil, badEvidence(err)
 	}
-	for _, packed := range append([][]byte{e.header.Book}, e.header.Books...) {
-		book, err := pricebook.UnpackBook(packed)
-		if err != nil {
-			return nil, newError(BadEvidence, "invalid evidence: its price book is damaged: %w", err)
-		}
-		e.books = append(e.books, book)
-	}
-	e.Book = e.books[0]
 	// This check comes before the amounts, so that a mix-up of files is named as such.
 	if _, err := e.checkIssue(inv); err != nil {
 		return nil, err
+	}
+	if inv.Terms.HasCharges() {
+		if e.Book, e.books, err = statedBooks(inv); err != nil {
+			return nil, err
+		}
+	} else if e.Book, err = pricebook.UnpackBook(e.header.Book); err != nil {
+		return nil, newError(BadEvidence, "invalid evidence: its price book is damaged: %w", err)
 	}
 	return e, nil
 }
@@ -96,6 +95,7 @@ func (e *Evidence) Verify(ctx context.Context, visit func(*verify.Leaf, []byte) 
 			return newError(BadEvidence, "record %d is incomplete or later than the invoice", leaf.Index)
 		}
 		e.history.add(leaf, payload)
+		e.history.leaves = append(e.history.leaves, leaf.Index)
 		if stopped = ctx.Err(); stopped == nil && e.period.From <= leaf.Time && leaf.Time < e.until {
 			stopped = visit(leaf, payload)
 		}

@@ -36,15 +36,13 @@ type EvidenceHeader struct {
 	Proof []byte `cbor:"1,keyasint"`
 	// Issued says that Proof is that of the issue record. For a draft it is that of the last entry.
 	Issued bool `cbor:"2,keyasint,omitempty"`
-	// Book is the result of pricebook.PackBook.
-	Book []byte `cbor:"3,keyasint"`
+	// Book is the result of pricebook.PackBook. It is empty if the invoice has its charges.
+	Book []byte `cbor:"3,keyasint,omitempty"`
 	// Zone is the tenant's time zone. Rules has the TZif data of the zones that the records use.
 	Zone  string            `cbor:"4,keyasint"`
 	Rules map[string][]byte `cbor:"5,keyasint,omitempty"`
-	// Restated says that the file has the events of the months that the invoice restates. Books has
-	// the other price books of the invoice and of those months, in the form of Book.
-	Restated bool     `cbor:"6,keyasint,omitempty"`
-	Books    [][]byte `cbor:"7,keyasint,omitempty"`
+	// Restated says that the file has the events of the months that the invoice restates.
+	Restated bool `cbor:"6,keyasint,omitempty"`
 }
 
 // AppendEvidenceHeader appends the start of an evidence file to dst.

@@ -44,13 +44,14 @@ type history struct {
 	zone  string            // the tenant's time zone, if known
 	rules map[string][]byte // TZif data by zone
 
+	leaves   []uint64        // of an evidence file, ascending
 	reversed map[uint64]bool // the leaves that others take back
 }
 
-// checkReversed fails unless the history takes back each leaf that terms leave out.
+// checkReversed fails unless the history takes back each of its leaves that terms leave out.
 func (h *history) checkReversed(t *invoice.Terms) error {
 	for _, index := range t.Reversed {
-		if !h.reversed[index] {
+		if _, has := slices.BinarySearch(h.leaves, index); has && !h.reversed[index] {
 			return contradiction("leaf %d is not reversed", index)
 		}
 	}

@@ -56,13 +56,12 @@ func (s *Service) loadBooks(ctx context.Context, tenant nhi.ID, t *invoice.Terms
 	})
 }
 
-// books returns all the books that a source has.
-func (src Source) books() []*price.Book {
-	list := append(slices.Clone(src.Books), src.Book)
+// books returns all the books that a source has. Of two with one hash, the later one counts.
+func (src Source) books() (list []*price.Book) {
 	if e, ok := src.Log.(*Evidence); ok {
-		list = append(list, e.books...)
+		list = e.books
 	}
-	return list
+	return slices.Concat(list, src.Books, []*price.Book{src.Book})
 }
 
 // withBook returns terms in which a book replaces the versions that start when it does, or else all

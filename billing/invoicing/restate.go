@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"slices"
 
 	"github.com/creto-systems/creto/billing/invoice"
 	"github.com/creto-systems/creto/meter/price"
@@ -57,8 +56,8 @@ func restatements(inv *invoice.Invoice) []invoice.Restatement {
 
 // checkRestated computes an invoice's restatements again if its evidence has their events. It returns
 // what it could not check.
-func checkRestated(ctx context.Context, log Log, inv *invoice.Invoice, done *checked) (unchecked []string, err error) {
-	evidence, isEvidence := log.(*Evidence)
+func checkRestated(ctx context.Context, src Source, inv *invoice.Invoice, done *checked) (unchecked []string, err error) {
+	evidence, isEvidence := src.Log.(*Evidence)
 	if inv.Terms != nil && len(inv.Terms.Reversed) > 0 {
 		if !isEvidence {
 			unchecked = append(unchecked, "which usage was reversed after the period")
@@ -68,17 +67,27 @@ func checkRestated(ctx context.Context, log Log, inv *invoice.Invoice, done *che
 	}
 	for i, r := range restatements(inv) {
 		if r.Left {
+			unchecked = append(unchecked, fmt.Sprintf("for %q: that the issuer neither bills nor refunds it", r.Name))
 			continue
 		}
 		text := func(n price.Decimal) string { return n.Fixed(price.CurrencyPlaces(inv.Currency)) }
-		if r.Terms == nil || !isEvidence || !evidence.header.Restated {
+		if !src.hasEventsOf(&r) {
 			unchecked = append(unchecked, fmt.Sprintf("line %q (%s)", r.Name, text(r.Amount())))
 			continue
 		}
-		if err := evidence.checkRestatement(ctx, inv, &r); err != nil {
+		if err := evidence.checkRestatement(ctx, src, &r); err != nil {
 			return nil, err
 		}
-		unchecked = append(unchecked, fmt.Sprintf("for %q: that %s was billed before, and the earlier terms other than its plans", r.Name, text(r.Owed.Sub(r.Amount()))))
+		unchecked = append(unchecked, fmt.Sprintf("for %q: that %s was billed before, and the earlier terms other than its plans", r.Name, text(r.Billed)))
+		if !r.Credited.IsZero() {
+			unchecked = append(unchecked, fmt.Sprintf("for %q: that credit notes have refunded %s", r.Name, text(r.Credited)))
+		}
+		if !r.Unfunded.IsZero() {
+			unchecked = append(unchecked, fmt.Sprintf("for %q: that wallets and contracts have no room for %s", r.Name, text(r.Unfunded)))
+		}
+		if len(r.Unpriced) > 0 {
+			unchecked = append(unchecked, fmt.Sprintf("for %q: its usage without a price", r.Name))
+		}
 		if !done.restated[i] {
 			unchecked = append(unchecked, fmt.Sprintf("for %q: the fees and included units of its plans", r.Name))
 		}
@@ -86,32 +95,50 @@ func checkRestated(ctx context.Context, log Log, inv *invoice.Invoice, done *che
 	return unchecked, nil
 }
 
+// hasEventsOf reports whether a source can compute a restatement of its invoice again.
+func (src Source) hasEventsOf(r *invoice.Restatement) bool {
+	evidence, ok := src.Log.(*Evidence)
+	return ok && evidence.header.Restated && r.Terms != nil && !r.Left
+}
+
+// restated returns the inputs of a restatement for which hasEventsOf is true. It prefers the source's
+// whole books to the restatement's charges.
+func (src Source) restated(ctx context.Context, r *invoice.Restatement) (earlier Source, err error) {
+	earlier.Invoice = r.Inputs(src.Invoice.Tenant)
+	log := *src.Log.(*Evidence)
+	if log.period, _, err = Inputs(earlier.Invoice); err != nil {
+		return earlier, err
+	}
+	log.until = r.Terms.CommittedBy(log.period.To)
+	if _, earlier.Books, err = statedBooks(earlier.Invoice); err != nil {
+		return earlier, err
+	}
+	earlier.Books = append(earlier.Books, src.wholeBooks()...)
+	earlier.Log, earlier.Book = &log, findBook(earlier.Books, r.Book)
+	if err := New(Config{}).loadBooks(ctx, log.period.Tenant, r.Terms, earlier.Books); err != nil {
+		return earlier, badEvidence(err)
+	}
+	return earlier, nil
+}
+
 // checkRestatement fails unless what a restatement says is owed follows from its terms and events.
-func (e *Evidence) checkRestatement(ctx context.Context, inv *invoice.Invoice, r *invoice.Restatement) error {
-	period, hash, err := Inputs(r.Inputs(inv.Tenant))
-	if err != nil {
-		return err
-	}
-	i := slices.IndexFunc(e.books, func(b *price.Book) bool { return b.Hash() == hash })
-	if i < 0 {
-		return newError(BadEvidence, "invalid evidence: it lacks the price book of %q", r.Name)
-	}
+func (e *Evidence) checkRestatement(ctx context.Context, src Source, r *invoice.Restatement) error {
 	if err := e.history.checkReversed(r.Terms); err != nil {
 		return err
 	}
-	if err := New(Config{}).loadBooks(ctx, period.Tenant, r.Terms, e.books); err != nil {
-		return badEvidence(err)
-	}
-	log := *e
-	log.period, log.until = period, r.Terms.CommittedBy(period.To)
-	got, err := Compute(ctx, &log, e.books[i], r.Meters, r.Terms)
+	earlier, err := src.restated(ctx, r)
 	if err != nil {
 		return err
 	}
-	if owed, err := price.ParseAmount(got.Net); err != nil || !owed.Equal(r.Owed) || got.Currency != inv.Currency {
+	got, err := Compute(ctx, earlier.Log, earlier.Book, r.Meters, r.Terms)
+	if err != nil {
+		return err
+	}
+	if owed, err := price.ParseAmount(got.Net); err != nil || !owed.Equal(r.Owed) || got.Currency != src.Invoice.Currency {
 		return newError(AmountMismatch, "the invoice is wrong: %q says that %s is owed, computed is %s %s", r.Name, r.Owed, got.Net, got.Currency)
 	}
-	if d := invoice.Diff(&invoice.Invoice{Balances: r.Balances}, &invoice.Invoice{Balances: got.Balances}); d != "" {
+	stated := &invoice.Invoice{Balances: r.Balances, Terms: &invoice.Terms{Charges: r.Terms.Charges}}
+	if d := invoice.Diff(stated, &invoice.Invoice{Balances: got.Balances, Terms: &invoice.Terms{Charges: got.Terms.Charges}}); d != "" {
 		return newError(AmountMismatch, "the invoice is wrong: %q: %s", r.Name, d)
 	}
 	return nil
