@@ -1,6 +1,7 @@
 package billing
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -13,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/creto-systems/creto/billing/invoice"
+	"github.com/creto-systems/creto/billing/invoicecsv"
 	"github.com/creto-systems/creto/billing/invoicing"
 	"github.com/creto-systems/creto/cli/cmdenv"
 	"github.com/creto-systems/creto/cli/exit"
@@ -22,16 +24,19 @@ import (
 
 func newInvoiceVerifyCmd(env *cmdenv.Env) *cobra.Command {
 	var files sourceFlags
-	var evidencePath string
+	var evidencePath, events string
 	var adjust, books []string
 	c := &cobra.Command{
 		Use: "verify INVOICE", Short: "Recompute an invoice and report any difference",
 		Long: `Recompute an invoice from its evidence file, offline. The command checks that the ledger issued
 exactly this document, that every billed event is in the log, and that the meter definitions, plan
-fees, wallet balances and prices are the recorded ones. It reports the first figure that does not
-match, and lists under "unchecked" what rests on the issuer's statement.
+fees and wallet balances are the recorded ones. It reports the first figure that does not match,
+and lists under "unchecked" what rests on the issuer's statement.
 
-An auditor can pass the period's exported log and the price book instead. That also shows that no
+An invoice contains only the charges that it uses. --book compares them with the whole price book.
+--events lists the billed events with their times, IDs and quantities.
+
+An auditor can pass the period's exported log and the price book. That also shows that no
 event is missing, but it checks the issue record only with a connection to the cluster. If the
 invoice has usage that arrived after its period, the log must reach terms.event_time.arrived.
 
@@ -76,6 +81,11 @@ release computed a wrong amount. Unchecked inputs do not change the exit code.`,
 				}
 				return invoiceError(err)
 			}
+			if events != "" {
+				if err := writeBilledEvents(c.Context(), env, src, events); err != nil {
+					return err
+				}
+			}
 			view := viewInvoice(args[0], r.Invoice, r.BookStatus, r.State)
 			view.Unchecked = r.Unverified
 			pdf := strings.TrimSuffix(args[0], filepath.Ext(args[0])) + ".pdf"
@@ -93,8 +103,19 @@ release computed a wrong amount. Unchecked inputs do not change the exit code.`,
 	c.Flags().StringVar(&files.log, "log", "", logUsage)
 	c.Flags().StringArrayVar(&books, "book", nil, "price book file, or the ID or hash of a stored book (repeatable, if the invoice has several)")
 	c.Flags().StringVar(&evidencePath, "evidence", "", "the invoice's evidence `file` (default: the .creto-invoice file beside it)")
+	c.Flags().StringVar(&events, "events", "", "CSV `file` to create, with the billed events")
 	c.Flags().StringArrayVar(&adjust, "adjust", nil, adjustUsage)
 	return cmdenv.NoDiscovery(c)
+}
+
+// writeBilledEvents lists the events of a verified invoice in a file.
+func writeBilledEvents(ctx context.Context, env *cmdenv.Env, src invoicing.Source, path string) error {
+	var table bytes.Buffer
+	w := invoicecsv.NewEventWriter(&table)
+	if err := cmp.Or(invoicing.EachBilled(ctx, src, w.Write), w.Flush()); err != nil {
+		return invoiceError(err)
+	}
+	return env.Output(path, table.Bytes(), true)
 }
 
 // sortBooks returns the value of --book that stands for an invoice's last book, and the books of the others.
@@ -103,7 +124,7 @@ func sortBooks(ctx context.Context, env *cmdenv.Env, path string, values []strin
 		return "", nil, nil
 	}
 	inv, err := readInvoice(path)
-	if err != nil || len(inv.Books()) == 1 {
+	if err != nil || len(inv.AllBooks()) == 1 {
 		return values[len(values)-1], nil, err
 	}
 	for _, value := range values {
@@ -114,10 +135,10 @@ func sortBooks(ctx context.Context, env *cmdenv.Env, path string, values []strin
 		switch ref := invoice.RefOf(book); {
 		case ref == inv.Book:
 			last = value
-		case slices.Contains(inv.Books(), ref):
+		case slices.Contains(inv.AllBooks(), ref):
 			others = append(others, book)
 		default:
-			return "", nil, invoiceError(&invoicing.Error{Code: invoicing.AmountMismatch, Err: fmt.Errorf("the invoice names other price books than %s; terms.prices has their hashes", value)})
+			return "", nil, invoiceError(&invoicing.Error{Code: invoicing.AmountMismatch, Err: fmt.Errorf("the invoice names other price books than %s; terms.charges has their hashes", value)})
 		}
 	}
 	return last, others, nil
@@ -142,7 +163,7 @@ type evidenceFile struct {
 }
 
 // readWithEvidence loads an invoice and opens its evidence. bookPath, if set, replaces the price
-// book in the evidence, so that a customer can check the invoice against the agreed prices.
+// book that the files give, so that the invoice's charges are compared with it.
 func readWithEvidence(env *cmdenv.Env, path, evidencePath, bookPath string) (src invoicing.Source, _ *evidenceFile, err error) {
 	if src.Invoice, err = readInvoice(path); err != nil {
 		return src, nil, err
