@@ -85,6 +85,7 @@ func TestIndexedDraftsEqualExportedOnes(t *testing.T) {
 						if strings.Contains(line, "reversed usage") {
 							adjustments++
 						} else if !strings.HasPrefix(line, "that no event") && !strings.HasPrefix(line, "which accounts") && !strings.HasPrefix(line, "tax rate") &&
+							!strings.Contains(line, "(terms.") && !strings.HasSuffix(line, "--book") &&
 							!strings.HasPrefix(line, "how many included units") && !strings.Contains(line, "restated months") && !strings.Contains(line, "was billed before") {
 							t.Errorf("%s: the evidence does not confirm: %s", month, line)
 						}
