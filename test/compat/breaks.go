@@ -65,6 +65,7 @@ var Breaks = []Break{
 	{Changelog: restating, Test: "TestCommandsAndFlags", Report: "creto invoice rerate --payers: removed"},
 	{Changelog: pauseProrates, Test: "TestCommandsAndFlags", Report: `creto subscription pause --when: got {Shorthand: Type:string Default:"prorated"}, want {Shorthand: Type:string Default:"now"}`},
 	{Changelog: pauseProrates, Test: "TestCommandsAndFlags", Report: `creto subscription resume --when: got {Shorthand: Type:string Default:"prorated"}, want {Shorthand: Type:string Default:"now"}`},
+	script("`invoice verify` lists more terms as `unchecked`.", "wallet.txt", `which accounts .*\n +tax rate`, `which accounts .*\n( +.*\(terms\..*\n)+ +tax rate`),
 	script(lastTaxes, "wallet.txt", "--discount partner=50%", "--tax none --discount partner=50%"),
 	script(unpricedCost, "invoice.txt", "exec creto usage cost --book defined.yaml", "exit 9 creto usage cost --book defined.yaml"),
 	{Changelog: reportedGone, Test: "TestPythonAPI", Report: "creto.models.Cost.__init__(ceiling_meters): Positional parameter was moved"},
