@@ -112,7 +112,7 @@ func readAdjusted(env *cmdenv.Env, text string, defaultBook *price.Book) (src in
 		return src, nil, exit.UsageError(fmt.Errorf("--adjust %q is not INVOICE,LOG or INVOICE,LOG,BOOK", text))
 	}
 	if len(files) == 2 && evidence.Identify(files[1]) == evidence.InvoiceEvidence {
-		return readWithEvidence(env, files[0], files[1], "")
+		return readWithEvidence(env, files[0], files[1])
 	}
 	if src.Invoice, err = readInvoice(files[0]); err != nil {
 		return src, nil, err

@@ -54,11 +54,16 @@ release computed a wrong amount. Unchecked inputs do not change the exit code.`,
 			}
 			if files.log == "" {
 				var file *evidenceFile
-				if src, file, err = readWithEvidence(env, args[0], evidencePath, files.book); err != nil {
+				if src, file, err = readWithEvidence(env, args[0], evidencePath); err != nil {
 					return err
 				}
 				defer file.Close()
 				newerCluster = file.newerCluster
+				if files.book != "" { // the invoice's charges are then compared with it
+					if src.Book, err = env.LoadBook(c.Context(), files.book); err != nil {
+						return err
+					}
+				}
 			} else {
 				if evidencePath != "" {
 					return exit.UsageError(errors.New("--evidence and --log cannot be combined"))
@@ -162,9 +167,8 @@ type evidenceFile struct {
 	newerCluster bool
 }
 
-// readWithEvidence loads an invoice and opens its evidence. bookPath, if set, replaces the price
-// book that the files give, so that the invoice's charges are compared with it.
-func readWithEvidence(env *cmdenv.Env, path, evidencePath, bookPath string) (src invoicing.Source, _ *evidenceFile, err error) {
+// readWithEvidence loads an invoice and opens its evidence.
+func readWithEvidence(env *cmdenv.Env, path, evidencePath string) (src invoicing.Source, _ *evidenceFile, err error) {
 	if src.Invoice, err = readInvoice(path); err != nil {
 		return src, nil, err
 	}
@@ -185,12 +189,8 @@ func readWithEvidence(env *cmdenv.Env, path, evidencePath, bookPath string) (src
 	}
 	proof, err := invoicing.OpenEvidence(f, src.Invoice, trust)
 	if err != nil {
-		err = invoiceError(fmt.Errorf("%s: %w", evidencePath, err))
-	} else if src.Log, src.Book = proof, proof.Book; bookPath != "" {
-		src.Book, err = env.ReadBook(bookPath)
+		return src, nil, errors.Join(invoiceError(fmt.Errorf("%s: %w", evidencePath, err)), f.Close())
 	}
-	if err != nil {
-		return src, nil, errors.Join(err, f.Close())
-	}
+	src.Log, src.Book = proof, proof.Book
 	return src, &evidenceFile{f, proof.Report.FromNewerCluster()}, nil
 }
