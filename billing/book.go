@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"encoding/binary"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/creto-systems/creto/ledger"
@@ -160,10 +161,10 @@ func BookUses(b *kind.InvoiceBody) (list []BookUse) {
 	if len(b.Prices) == 0 {
 		return []BookUse{{b.Book, b.From, b.To}}
 	}
-	for i, s := range b.Prices {
+	for _, s := range b.Prices {
 		use := BookUse{s.Book, max(s.From, b.From), b.To}
-		if i+1 < len(b.Prices) {
-			use.To = b.Prices[i+1].From
+		if i := slices.IndexFunc(b.Prices, func(next kind.BookSpan) bool { return next.From > s.From }); i >= 0 {
+			use.To = b.Prices[i].From
 		}
 		if use.From < use.To {
 			list = append(list, use)

@@ -135,8 +135,8 @@ type segment struct {
 
 // cover draws an event's amount from the allowances of its time. A negative amount gives back what
 // they have covered.
-func (d *Draft) cover(g *group, s segment, leaf *verify.Leaf, n *big.Int) {
-	m := g.meter
+func (d *Draft) cover(k groupKey, g *group, leaf *verify.Leaf, n *big.Int) {
+	m, s := g.meter, segment{meter: k.meter, era: k.era}
 	for _, w := range d.windows {
 		switch {
 		case w.meter != s.meter || leaf.Time < w.from:
@@ -147,7 +147,7 @@ func (d *Draft) cover(g *group, s segment, leaf *verify.Leaf, n *big.Int) {
 		}
 	}
 	if d.schedule != nil {
-		s.prices = d.schedule.at(leaf.Time)
+		s.prices = d.schedule.at(k, leaf.Time)
 	}
 	if amount := shift(price.BigInt(n), m.scale-m.def.Scale); d.byEventTime() {
 		d.waiting[s] = demand{leaf.Time, d.waiting[s].amount.Add(amount)}
@@ -186,9 +186,12 @@ func (d *Draft) draw(s segment, x demand) {
 }
 
 // drawWaiting draws each segment's usage in time order. The log has late usage out of that order, and the
-// included units are for what was used first.
+// included units are for what was used first. Of plans that run at the same time, the oldest draws first.
 func (d *Draft) drawWaiting() {
-	for _, s := range slices.SortedFunc(maps.Keys(d.waiting), func(a, b segment) int { return cmp.Compare(d.waiting[a].at, d.waiting[b].at) }) {
+	byTime := func(a, b segment) int {
+		return cmp.Or(cmp.Compare(a.n, b.n), cmp.Compare(a.prices, b.prices))
+	}
+	for _, s := range slices.SortedFunc(maps.Keys(d.waiting), byTime) {
 		d.draw(s, d.waiting[s])
 	}
 	clear(d.waiting)

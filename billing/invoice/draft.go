@@ -93,6 +93,7 @@ type groupKey struct {
 	link        nhi.LinkID
 	by          string // see Draft.GroupBy
 	era         era
+	plan        string // see schedule.planOf
 }
 
 type group struct {
@@ -105,6 +106,8 @@ type group struct {
 	claims  []claim              // of a meter with allowances
 	when    weights
 	meter   *meterOf // nil: it has no price
+
+	inOwnTime *aggregate.Aggregate // see schedule.addInOwnTime
 }
 
 // NewDraft returns an empty draft.
@@ -357,7 +360,8 @@ func (d *Draft) group(k groupKey, of map[string]string, m *meterOf) (*group, err
 }
 
 func (d *Draft) count(leaf *verify.Leaf, from Origin, dims []kind.Dim, u use) error {
-	m, k := u.of, groupKey{meter: u.meter, from: from, agent: leaf.Agent, link: leaf.Link, by: d.groupOf(dims) + d.label, era: d.schedule.eraOf(u.of, leaf.Time)}
+	m, k := u.of, groupKey{meter: u.meter, from: from, agent: leaf.Agent, link: leaf.Link, by: d.groupOf(dims) + d.label}
+	k.era, k.plan = d.schedule.eraOf(k, m, leaf.Time), d.schedule.planOf(k, m, leaf.Time)
 	of := map[string]string{}
 	switch {
 	case leaf.Reverses != nil:
@@ -375,6 +379,7 @@ func (d *Draft) count(leaf *verify.Leaf, from Origin, dims []kind.Dim, u use) er
 		d.weigh(g, leaf, u)
 	}
 	if g.events++; !m.additive() {
+		d.schedule.addInOwnTime(k, g, u)
 		return d.aggregate(g, u)
 	}
 	n := new(big.Int).SetUint64(u.N)
@@ -383,7 +388,7 @@ func (d *Draft) count(leaf *verify.Leaf, from Origin, dims []kind.Dim, u use) er
 	}
 	g.units.Add(&g.units, n)
 	if m != nil && m.windowed {
-		d.cover(g, segment{meter: u.meter, era: k.era}, leaf, n)
+		d.cover(k, g, leaf, n)
 	}
 	if m != nil && m.single {
 		if d.single++; d.single > maxSingle {
@@ -404,6 +409,7 @@ type charged struct {
 	parts  []price.Part
 	place  map[string]int // of the charge's groups in parts
 	shares map[groupKey]*share
+	groups map[groupKey]price.Decimal // the units of each
 
 	included price.Decimal // units that were taken off because they cost nothing
 	when     weights
@@ -522,7 +528,7 @@ func (d *Draft) sort(inv *Invoice, p Period, eras []era) (map[*price.Charge]*cha
 	}
 	order := slices.SortedFunc(maps.Keys(d.groups), compareGroups)
 	d.allocate(order)
-	order = slices.DeleteFunc(order, func(k groupKey) bool { return !slices.Contains(eras, k.era) })
+	order = slices.DeleteFunc(order, func(k groupKey) bool { return !slices.Contains(eras, k.era) || d.schedule.isOthers(k, d.groups[k], p) })
 	by := make(map[*price.Charge]*charged)
 	unknown := make(map[string]int)
 	all, err := d.units(order, p)
@@ -552,7 +558,7 @@ func (d *Draft) sort(inv *Invoice, p Period, eras []era) (map[*price.Charge]*cha
 		}
 		x := by[c]
 		if x == nil {
-			x = &charged{charge: c, moment: d.moment(), place: make(map[string]int), shares: make(map[groupKey]*share)}
+			x = &charged{charge: c, moment: d.moment(), place: make(map[string]int), shares: make(map[groupKey]*share), groups: make(map[groupKey]price.Decimal)}
 			by[c] = x
 		}
 		x.add(k, g, units)
@@ -584,7 +590,7 @@ func compareGroups(a, b groupKey) int {
 	if c := strings.Compare(a.dims, b.dims); c != 0 {
 		return c
 	}
-	return cmp.Or(slices.Compare(who(a), who(b)), cmp.Compare(a.era, b.era))
+	return cmp.Or(slices.Compare(who(a), who(b)), cmp.Compare(a.era, b.era), strings.Compare(a.plan, b.plan))
 }
 
 func who(k groupKey) []byte {
@@ -593,6 +599,7 @@ func who(k groupKey) []byte {
 }
 
 func (c *charged) add(k groupKey, g *group, units price.Decimal) {
+	c.groups[k] = units
 	name := c.charge.Group(g.of)
 	i, ok := c.place[name]
 	if !ok {
@@ -619,7 +626,7 @@ func (c *charged) add(k groupKey, g *group, units price.Decimal) {
 	for span, n := range g.when {
 		c.when.add(span, n)
 	}
-	k.dims = "" // a share is of the whole item
+	k.dims, k.plan = "", "" // a share is of the whole item
 	s := c.shares[k]
 	if s == nil {
 		s = new(share)

@@ -84,7 +84,7 @@ type chargeKey struct{ book, charge string }
 func (d *Draft) versionLots(inv *Invoice, p Period) (list []*lot, err error) {
 	sums, last := make(map[chargeKey]price.Decimal), make(map[chargeKey]*lot)
 	for _, v := range d.versions {
-		if v.schedule.duration(p) == 0 { // it starts after the part that was billed before
+		if v.schedule.duration(p.To.UnixNano()) == 0 { // it starts after the part that was billed before
 			continue
 		}
 		u, err := v.usageByEra(inv, p)
@@ -166,7 +166,8 @@ func (d *Draft) versionLot(c *price.Charge, u eraUsage, p Period, continued bool
 	case !d.meters[c.Meter].additive():
 		whole, err := cost(l.parts)
 		l.add(whole)
-		l.less(StepOtherTimes, "", rest(whole.Exact, price.Int(d.schedule.duration(p)), price.Int(int64(p.To.Sub(p.From)))))
+		own, all := d.ownShare(l.charged, p)
+		l.less(StepOtherTimes, "", rest(whole.Exact, own, all))
 		return l, err
 	case c.Mode == price.Volume && u.all[c].hasUnits():
 		for _, part := range u.all[c].parts { // the period's total selects the tier

@@ -64,18 +64,20 @@ func (inv *Invoice) pricesOf(item Item) string {
 		return ""
 	}
 	var times []string
-	id, to := "", inv.To
-	for _, x := range slices.Backward(inv.Terms.Prices) {
-		from := x.From.UTC().Format(time.RFC3339Nano)
-		if x.Book.SHA256 == item.Book {
-			id, times = x.Book.ID, slices.Insert(times, 0, Dates(from, to))
+	id := ""
+	for i, x := range inv.Terms.Prices {
+		to := inv.To
+		if end := PricesEnd(inv.Terms.Prices, i); !end.IsZero() {
+			to = formatTime(end.UnixNano())
 		}
-		to = from
+		if x.Book.SHA256 == item.Book {
+			id, times = x.Book.ID, append(times, Dates(formatTime(x.From.UnixNano()), to))
+		}
 	}
 	if id == "" {
 		return ""
 	}
-	return "price book " + id + ", " + strings.Join(times, " and ")
+	return "price book " + id + ", " + strings.Join(slices.Compact(times), " and ")
 }
 
 func (p *paper) fee(f Fee) Row {

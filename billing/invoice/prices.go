@@ -5,20 +5,23 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sort"
 	"time"
 
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/price"
 )
 
-// Pricing is a time in which one version of a book prices a customer's usage. It ends where the next
-// one begins.
+// Pricing is a time in which one version of a book prices a customer's usage. It ends where a later
+// one begins. Plans that run at the same time have one each, with the same start.
 type Pricing struct {
 	From time.Time `json:"from"`
 	Book BookRef   `json:"book"`
 	// Subscribed is Terms.Subscribed for this time.
 	Subscribed bool `json:"subscribed,omitempty"`
+	// Account is that of the plan, if plans with different books overlap on the invoice. Below are the
+	// accounts under it whose usage is on the plan too.
+	Account string   `json:"account,omitempty"`
+	Below   []string `json:"below,omitempty"`
 
 	Content *price.Book `json:"-"` // see LoadBooks
 }
@@ -65,59 +68,14 @@ func AllCharges(book *price.Book, t *Terms) *price.Book {
 	return all
 }
 
-// era says how the time of some usage relates to the version of a book that a draft has.
-type era uint8
-
-const (
-	eraOwn     era = iota // the version prices it
-	eraEarlier            // an earlier version of the same book does, so it fills the tiers
-	eraLater              // a later version does
-	eraOther              // another book does; it only uses up included units
-)
-
-// schedule places the draft of one version among the prices of its invoice.
-type schedule struct {
-	prices []Pricing
-	own    BookRef
-}
-
-// at returns the position of the prices of a time. The first also apply before their start.
-func (s *schedule) at(ns int64) int {
-	return max(0, sort.Search(len(s.prices), func(i int) bool { return s.prices[i].From.UnixNano() > ns })-1)
-}
-
-// eraOf returns the era of a meter's usage at a time. A meter that does not add up has one value for the
-// whole period, which every version needs.
-func (s *schedule) eraOf(m *meterOf, ns int64) era {
-	if s == nil || !m.additive() {
-		return eraOwn
-	}
-	i := s.at(ns)
-	switch book := s.prices[i].Book; {
-	case book == s.own:
-		return eraOwn
-	case book.ID != s.own.ID:
-		return eraOther
-	case slices.ContainsFunc(s.prices[i:], func(p Pricing) bool { return p.Book == s.own }):
-		return eraEarlier
-	}
-	return eraLater
-}
-
-// duration returns for how many nanoseconds of a period the version applies.
-func (s *schedule) duration(p Period) (ns int64) {
-	end := p.To.UnixNano()
-	for i, x := range slices.Backward(s.prices) {
-		start := min(end, max(x.From.UnixNano(), p.From.UnixNano()))
-		if i == 0 {
-			start = p.From.UnixNano()
+// PricesEnd returns when the prices at a position end, or the zero time for the last ones.
+func PricesEnd(prices []Pricing, i int) time.Time {
+	for _, next := range prices[i+1:] {
+		if next.From.After(prices[i].From) {
+			return next.From
 		}
-		if x.Book == s.own {
-			ns += end - start
-		}
-		end = start
 	}
-	return ns
+	return time.Time{}
 }
 
 // checkPrices refuses prices that are out of order, or whose books are not the stated ones.
@@ -131,7 +89,7 @@ func checkPrices(prices []Pricing, last *price.Book) error {
 			return fmt.Errorf("read terms: price book %q with SHA-256 %s was not supplied", p.Book.ID, p.Book.SHA256)
 		case p.Content.Currency != last.Currency:
 			return fmt.Errorf("read terms: price book %q is in %s, but the invoice is in %s", p.Book.ID, p.Content.Currency, last.Currency)
-		case i > 0 && !p.From.After(prices[i-1].From):
+		case i > 0 && p.From.Before(prices[i-1].From):
 			return errors.New("read terms: the prices are not in time order")
 		}
 	}
@@ -152,12 +110,16 @@ func (d *Draft) widen(t *Terms) error {
 // addVersions creates a draft for each version in the terms. Each of them counts all leaves, because the
 // included units are shared.
 func (d *Draft) addVersions(t *Terms) error {
+	all, err := newTimetable(t.Prices)
+	if err != nil {
+		return err
+	}
 	for _, p := range t.Prices {
-		if slices.ContainsFunc(d.versions, func(v *Draft) bool { return v.schedule.own == p.Book }) {
+		if all.drafts[p.Book] != nil {
 			continue
 		}
 		v, terms := NewDraft(p.Content), *t
-		v.schedule = &schedule{t.Prices, p.Book}
+		v.schedule, all.drafts[p.Book] = &schedule{all, p.Book}, v
 		terms.Prices, terms.Billed = nil, nil
 		terms.Subscribed = t.Subscribed && slices.ContainsFunc(t.Prices, func(x Pricing) bool { return x.Book == p.Book && x.Subscribed })
 		if err := v.Define(d.defined); err != nil {

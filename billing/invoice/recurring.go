@@ -149,15 +149,20 @@ func (d *Draft) keep(g *group, c levelChange) error {
 // mergeInto adds a group's events and those of its other changes that are billed in the period.
 func (g *group) mergeInto(a *aggregate.Aggregate, p Period) {
 	a.Merge(g.all)
+	g.addChanges(a, p, func(ns int64) int64 { return ns })
+}
+
+// addChanges adds the latter, at their times on a clock.
+func (g *group) addChanges(a *aggregate.Aggregate, p Period, clock func(ns int64) int64) {
 	for _, c := range g.changes {
 		switch {
 		case c.at >= p.To.UnixNano():
 		case c.sample != nil:
 			s := *c.sample
-			s.Time = c.at
+			s.Time = clock(c.at)
 			a.Add(s)
 		case c.units != nil:
-			a.AddLevel(c.units, c.at)
+			a.AddLevel(c.units, clock(c.at))
 		default:
 			for _, value := range c.values {
 				a.AddValue(value)

@@ -26,7 +26,8 @@ type Restatement struct {
 	Billed price.Decimal `json:"billed"` // by earlier invoices
 	// Credited is the part of the decrease that credit notes for usage have refunded.
 	Credited price.Decimal `json:"credited,omitzero"`
-	// Unfunded is a change of credit that is money instead, because its fund has no room for it.
+	// Unfunded is a change of credit that is money instead, because its fund has no room for it, less
+	// what wallets pay of an increase.
 	Unfunded price.Decimal `json:"unfunded,omitzero"`
 	// Left means that the issuer neither bills nor refunds the difference.
 	Left bool `json:"left,omitempty"`
@@ -69,6 +70,31 @@ func (d *Draft) addRestated(inv *Invoice, net price.Decimal) (price.Decimal, err
 		}
 	}
 	return net, nil
+}
+
+// BilledMeters returns the meters of the items that cost something.
+func (inv *Invoice) BilledMeters() (meters []string) { return dearerMeters(new(Invoice), inv) }
+
+// PayFromWallets lets wallets without a start pay the restatement's amount, with the credit that they have
+// at a time. fees is the part of the amount that is not for the usage of the meters. It returns the shifts
+// of the funds with what it has drawn.
+func (r *Restatement) PayFromWallets(funds []Fund, shifts []Shift, fees price.Decimal, meters []string, at time.Time) (out []Shift) {
+	accounts := make([]*account, len(funds))
+	for i := range funds {
+		accounts[i] = &account{fund: &funds[i], Balance: Balance{Closing: funds[i].Balance.Add(ShiftOf(shifts, funds[i].ID).Balance)}}
+	}
+	wallets := slices.DeleteFunc(slices.SortedFunc(slices.Values(accounts), burnOrder), func(a *account) bool { return !a.fund.is(kind.Wallet) || !a.fund.Start.IsZero() })
+	due := price.Min(r.Amount(), r.Difference())
+	usage := price.Min(due, due.Sub(fees))
+	paid := creditFor(wallets, meters, at).draw(usage, false)
+	paid = paid.Add(creditFor(wallets, []string{""}, at).draw(price.Min(due, fees), false))
+	r.Unfunded = r.Unfunded.Sub(paid)
+	for _, a := range accounts {
+		if s := ShiftOf(shifts, a.fund.ID).Plus(Shift{Balance: a.Drawn.Neg(), Spent: a.Drawn}); !s.IsZero() {
+			out = append(out, s)
+		}
+	}
+	return out
 }
 
 // Shift is by how much restated times change a fund before an invoice draws on it.

@@ -78,7 +78,7 @@ func (r *restater) setBaselines(ctx context.Context, list []*stretch) error {
 			continue
 		}
 		carried.close(inv.Balances, x.own.closing)
-		x.own.net, x.own.shifts, x.own.closing = number(inv.Net), shifts, inv.Balances
+		x.own.net, x.own.fees, x.own.shifts, x.own.closing = number(inv.Net), feesOf(inv.Terms), shifts, inv.Balances
 		lost, err := r.lostCorrections(x)
 		if err != nil {
 			return err

@@ -87,38 +87,59 @@ func (list bookVersions) at(id string, at int64) *cretov1.PriceBook {
 	return nil
 }
 
-// versionSpan is a time with one version. It ends where the next one begins.
+// versionSpan is a time with one version. It ends where a later one begins.
 type versionSpan struct {
 	from    int64
 	version *cretov1.PriceBook
+	account nhi.ID // see planSpan
 }
 
 // divide returns the versions of some books until a time. It leaves out the time before the first of them
 // takes effect.
 func (list bookVersions) divide(books []planSpan, to int64) (spans []versionSpan, err error) {
-	for i, x := range books {
-		cuts, end := []int64{x.from}, to
-		if i+1 < len(books) {
-			end = books[i+1].from
-		}
+	var cuts []int64
+	for _, x := range books {
+		cuts = append(cuts, x.from)
 		for _, v := range list {
-			if v.GetId() == x.book && x.from < v.start && v.start < end {
+			if v.GetId() == x.book && x.from < v.start && v.start < to {
 				cuts = append(cuts, v.start)
 			}
 		}
-		for _, at := range slices.Sorted(slices.Values(cuts)) {
-			switch v, n := list.at(x.book, at), len(spans); {
-			case v == nil && n > 0:
+	}
+	var last []versionSpan
+	for _, at := range slices.Compact(slices.Sorted(slices.Values(cuts))) {
+		var now []versionSpan
+		plans := running(books, at)
+		for _, x := range plans {
+			v := list.at(x.book, at)
+			if v == nil && (len(spans) > 0 || len(plans) > 1) {
 				return nil, problem(invoicing.NoBook, "no approved version of price book %q is effective at %s, when the customer's plan starts to use it", x.book, formatTime(at))
-			case v != nil && (n == 0 || spans[n-1].version != v):
-				spans = append(spans, versionSpan{at, v})
+			} else if v != nil {
+				now = append(now, versionSpan{at, v, x.account})
 			}
+		}
+		if !slices.EqualFunc(last, now, func(a, b versionSpan) bool { return a.version == b.version && a.account == b.account }) {
+			spans, last = append(spans, now...), now
 		}
 	}
 	if len(spans) == 0 {
 		return nil, problem(invoicing.NoBook, "no approved version of price book %q is effective before %s", books[len(books)-1].book, formatTime(to))
 	}
 	return spans, nil
+}
+
+// running returns the spans that have a time.
+func running(spans []planSpan, at int64) (list []planSpan) {
+	for _, x := range spans {
+		if x.from > at {
+			break
+		}
+		if len(list) > 0 && x.from > list[0].from {
+			list = nil
+		}
+		list = append(list, x)
+	}
+	return list
 }
 
 // defaultBook returns the ID of the only book in a currency with selling prices at a time, or else of
@@ -151,9 +172,16 @@ func (s *session) loadPrices(spans []versionSpan, start int64) (last *price.Book
 			return nil, nil, err
 		}
 		ref := invoice.BookRef{ID: last.ID, SHA256: hex.EncodeToString(x.version.GetSha256()), Approval: last.Approval}
-		prices = append(prices, invoice.Pricing{From: time.Unix(0, x.from).UTC(), Book: ref, Content: last})
+		p := invoice.Pricing{From: time.Unix(0, x.from).UTC(), Book: ref, Content: last}
+		if x.from == spans[0].from {
+			p.From = time.Unix(0, start).UTC()
+		}
+		if !x.account.IsZero() {
+			p.Account = x.account.String()
+		}
+		prices = append(prices, p)
 	}
-	if prices[0].From = time.Unix(0, start).UTC(); len(prices) == 1 {
+	if len(prices) == 1 {
 		return last, nil, nil
 	}
 	return last, prices, nil
@@ -171,11 +199,15 @@ func (s *session) bookOf(ref invoice.BookRef) (*price.Book, error) {
 // setSubscribed notes in which of some prices until a time a plan with a book is charged.
 func (s *session) setSubscribed(ctx context.Context, who nhi.ID, loc *time.Location, prices []invoice.Pricing, to int64) error {
 	subscriptions, err := s.client.subscriptionsOf(ctx, who)
-	for i, p := range slices.Backward(prices) {
+	for i, p := range prices {
+		until := to
+		if end := invoice.PricesEnd(prices, i); !end.IsZero() {
+			until = end.UnixNano()
+		}
 		prices[i].Subscribed = slices.ContainsFunc(subscriptions, func(sub *cretov1.Subscription) bool {
-			return billing.DuesOf(s.view, loc, nhi.ID(sub.GetId()), p.From.UnixNano(), to).Book != nhi.Digest{}
+			isOwn := p.Account == "" || p.Account == nhi.ID(sub.GetAccount()).String()
+			return isOwn && billing.DuesOf(s.view, loc, nhi.ID(sub.GetId()), p.From.UnixNano(), until).Book != nhi.Digest{}
 		})
-		to = p.From.UnixNano()
 	}
 	return err
 }
@@ -196,7 +228,7 @@ func (b *batch) lastBook(ctx context.Context, j *job) (*cretov1.PriceBook, error
 
 // chooseBooks returns the versions for a job's period: of the requested book, or else of the customer's plans.
 func (b *batch) chooseBooks(ctx context.Context, j *job) (_ []versionSpan, err error) {
-	books := []planSpan{{j.from, b.options.GetBookId()}}
+	books := []planSpan{{from: j.from, book: b.options.GetBookId()}}
 	if books[0].book == "" {
 		byDefault := func() (string, error) { return j.books.defaultBook(j.customer.Currency, j.to) }
 		if books, err = b.planBooks(ctx, j.customer.ID, j.from, j.to, j.books, byDefault); err != nil {
@@ -212,6 +244,10 @@ func (b *batch) issuable(j *job, books []planSpan) ([]versionSpan, error) {
 		return j.books.divide(books, j.to)
 	}
 	// Below that level, the ledger accepts only one version for an invoice.
-	spans, err := j.books.divide([]planSpan{{j.from, books[len(books)-1].book}}, j.to)
+	last := books[len(books)-1]
+	if slices.ContainsFunc(running(books, j.to), func(x planSpan) bool { return x.book != last.book }) {
+		return nil, problem(invoicing.NoBook, "the customer's plans name several price books, which needs feature level 9: finalize the upgrade, or choose one")
+	}
+	spans, err := j.books.divide([]planSpan{{from: j.from, book: last.book}}, j.to)
 	return spans[max(0, len(spans)-1):], err
 }

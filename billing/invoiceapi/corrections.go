@@ -32,6 +32,7 @@ type restater struct {
 	upgrade     moment  // see finalizedAt
 	void        []*cretov1.Invoice
 	docs        map[string]*invoice.Invoice // by number; nil if none is stored
+	increases   []increase
 	warnings    []*cretov1.InvoiceProblem
 }
 

@@ -192,7 +192,7 @@ func (b *batch) prepare(ctx context.Context, j *job) error {
 	}
 	j.request.Customer, j.request.Details.Preview = &j.customer.ID, j.preview
 	log := &indexedLog{s: b.session, span: j.span, header: header, customer: j.customer.ID}
-	j.request.Log = log
+	j.request.Log, j.request.PlaceAccounts = log, b.placeAccounts
 	j.service = b.newInvoicing(&j.warnings)
 	if err := b.reviewPrevious(ctx, j); err != nil {
 		return err
@@ -241,7 +241,7 @@ func (b *batch) setBook(ctx context.Context, j *job, issued []*cretov1.Invoice) 
 			j.stateGap(j.span.lost)
 			return true, b.skip(j)
 		} else if err == nil {
-			spans, err = b.issuable(j, []planSpan{{j.from, book.GetId()}})
+			spans, err = b.issuable(j, []planSpan{{from: j.from, book: book.GetId()}})
 		}
 	}
 	if err != nil {

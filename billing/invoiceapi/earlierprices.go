@@ -36,10 +36,10 @@ func ratesOn(doc, of *invoice.Invoice) statedRates {
 	return s
 }
 
-// idAt returns the ID of the book of a time.
-func (s statedRates) idAt(at int64) string {
+// idOf returns the ID of the book that the prices have for the start and the account of a span.
+func (s statedRates) idOf(x planSpan) string {
 	for _, p := range slices.Backward(s.prices) {
-		if p.From.UnixNano() <= at {
+		if p.From.UnixNano() <= x.from && (p.Account == "" || x.account.IsZero() || p.Account == x.account.String()) {
 			return p.Book.ID
 		}
 	}
@@ -47,7 +47,7 @@ func (s statedRates) idAt(at int64) string {
 }
 
 // ratesOf returns the prices of a stretch. It has no book for a month without an invoice that has nothing
-// to bill, that Stripe has billed, or that is before the book's first version.
+// to bill, or that Stripe has billed.
 func (r *restater) ratesOf(ctx context.Context, x *stretch, p *span) (rates, error) {
 	if x.record != nil {
 		if r.lostSinceIssue(x.doc, p) {
@@ -78,8 +78,7 @@ func (r *restater) ratesOf(ctx context.Context, x *stretch, p *span) (rates, err
 	if err != nil {
 		return rates{}, err
 	}
-	if id := books[0].book; len(books) == 1 && versions.at(id, x.to-1) == nil {
-		r.warn(invoicing.Notice, "%s has no invoice and is not billed, because price book %q starts later", r.describe(x), id)
+	if id := books[0].book; versions.at(id, x.to-1) == nil && !p.hasUsage(p.origins[r.customer], x.to) && !r.isSubscribed(x.from, x.to) {
 		return rates{}, nil
 	}
 	spans, err := versions.divide(books, x.to)
@@ -149,7 +148,7 @@ func (r *restater) changedBooks(ctx context.Context, x *stretch, stated statedRa
 		return nil, nil
 	}
 	then, err := r.plannedBooks(ctx, x, stated.known)
-	if hasCode(err, invoicing.NoBook) || slices.ContainsFunc(then, func(s planSpan) bool { return s.book != "" && s.book != stated.idAt(s.from) }) {
+	if hasCode(err, invoicing.NoBook) || slices.ContainsFunc(then, func(s planSpan) bool { return s.book != "" && s.book != stated.idOf(s) }) {
 		return nil, nil
 	} else if err != nil {
 		return nil, err
@@ -160,7 +159,7 @@ func (r *restater) changedBooks(ctx context.Context, x *stretch, stated statedRa
 	}
 	for i, s := range now {
 		if s.book == "" {
-			now[i].book = stated.idAt(s.from)
+			now[i].book = stated.idOf(s)
 		}
 	}
 	return now, err
@@ -172,7 +171,7 @@ func (r *restater) plannedBooks(ctx context.Context, x *stretch, end uint64) ([]
 	if err != nil {
 		return nil, err
 	}
-	return list.spans(x.period, x.to)
+	return list.spans(x.period, x.to), nil
 }
 
 // sameBooks reports whether the subscription changes since an index leave the books of a stretch as they were.

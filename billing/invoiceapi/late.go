@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"time"
 
 	"github.com/creto-systems/creto/billing"
 	"github.com/creto-systems/creto/billing/invoice"
@@ -122,4 +123,39 @@ func (r *restater) touchLate(ctx context.Context, list []*stretch, last *stretch
 func (r *restater) hasLateUsageOf(ctx context.Context, external nhi.Digest, x *stretch) (bool, error) {
 	list, err := r.arrivalsAfter(ctx, x.to)
 	return err == nil && slices.ContainsFunc(list.all, func(a arrival) bool { return a.origin.External == external && a.used >= x.from }), err
+}
+
+// hasUsageSince reports whether the customer has usage in a stretch that was committed from its billedFrom on.
+func (r *restater) hasUsageSince(ctx context.Context, x *stretch) (bool, error) {
+	month, _ := invoice.Month(time.Unix(0, x.billedFrom).In(r.loc)) // customers share the arrivals of a month
+	late, err := r.lateUsageOf(ctx, r.customer, max(x.to, month.UnixNano()))
+	return slices.ContainsFunc(late, func(a arrival) bool { return a.committed >= x.billedFrom && x.overlaps(a.used, a.used+1) }), err
+}
+
+// hasTimelyUsage reports whether any of the origins has quantities in the period that were committed in it.
+func (p *span) hasTimelyUsage(origins []invoice.Origin) bool {
+	for _, o := range origins {
+		for s, e := range p.shapes[o] {
+			if s.quantities != "" && e.earliest < p.to && e.first < p.end {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// setUnbilledPart makes the part of a stretch that nobody bills count as billed. It reports whether the
+// stretch has any other part.
+func (r *restater) setUnbilledPart(ctx context.Context, x *stretch, b basis) (bool, error) {
+	late, err := r.hasUsageSince(ctx, x)
+	if err != nil || !late && !x.last.restated {
+		return false, err
+	}
+	b.arrivedBy = x.billedFrom
+	inv, err := r.compute(ctx, x, &b, nil, nil)
+	if inv != nil {
+		x.own.net, x.last.unpriced = number(inv.Net), append(x.last.unpriced, inv.Unpriced...)
+		x.last.fees = feesOf(inv.Terms)
+	}
+	return inv != nil, err
 }

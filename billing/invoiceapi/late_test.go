@@ -4,8 +4,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/creto-systems/creto/billing/invoice"
 	"github.com/creto-systems/creto/billing/invoicing"
 	"github.com/creto-systems/creto/ledger/ledgertest"
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 )
@@ -89,4 +91,56 @@ func TestLateUsageChangesALevel(t *testing.T) {
 	w.Now = day(3, 2)
 	w.useAt(day(1, 31), acme, "seats", 1, kind.Dim{Name: "user", Value: "eve"})
 	w.wantVerified(w.issue(acme, "2026-02"), "50.00")
+}
+
+// The subscription is backdated into January, which another system has billed.
+func TestLateUsageFromBeforeTheCustomerIsBilled(t *testing.T) {
+	w := newWorld(t)
+	w.Now = day(2, 1) + int64(time.Hour)
+	acme := w.addCustomer("acme")
+	w.do(kind.SubscriptionSet, kind.SubscriptionBody{ID: ledgertest.ID("sub"), Customer: acme, Plan: "pro", Change: kind.ChangeNow, Start: day(1, 1)})
+	wrong := w.useAt(day(1, 31), acme, "tokens", 140)
+	w.Now = day(3, 2)
+	wantLines(t, w.wantVerified(w.issue(acme, "2026-02"), "33.00"), "late usage of January 2026: 2.00")
+	w.useAt(day(1, 31), acme, "tokens", 120)
+	w.reverse(wrong, "too many")
+	w.Now = day(4, 2)
+	w.wantVerified(w.issue(acme, "2026-03"), "30.00")
+	w.wantVerified(w.issue(acme, "2026-01"), "31.00")
+	w.Now = day(5, 2)
+	w.wantVerified(w.issue(acme, "2026-04"), "31.00")
+}
+
+func TestLateUsageOfAnUnbilledMonthBeforeTheUpgradeIsBilled(t *testing.T) {
+	w := newWorldAt(t, level.V8)
+	acme := w.addCustomer("acme")
+	w.use(acme, "tokens", 1000)
+	w.Now = day(2, 2)
+	w.finalizeTo(level.UsageTime)
+	w.Now = day(2, 3)
+	w.useAt(day(1, 31), acme, "tokens", 20)
+	w.Now = day(3, 2)
+	wantLines(t, w.wantVerified(w.issue(acme, "2026-02"), "1.00"), "late usage of January 2026: 1.00")
+}
+
+func TestNewWalletPaysForLateUsage(t *testing.T) {
+	w, who, _ := newBilled(t)
+	w.do(kind.FundOpen, kind.FundBody{ID: ledgertest.ID("fund"), Customer: who, Name: "credit", Type: kind.Wallet, Amount: 1000})
+	w.useAt(day(1, 31), who, "tokens", 40)
+	wrong := w.use(who, "tokens", 20)
+	wantBalance := func(inv *invoice.Invoice, want string) {
+		t.Helper()
+		if got := inv.Balances[0].Closing.Fixed(2); got != want {
+			t.Errorf("invoice from %s: got a balance of %s, want %s", inv.From, got, want)
+		}
+	}
+	w.Now = day(3, 2)
+	wantBalance(w.wantVerified(w.issue(who, "2026-02"), "0.00"), "7.00")
+
+	// The wallet pays no fees, and restating February keeps what it has paid for January.
+	w.reverse(wrong, "twice")
+	w.do(kind.PlanSet, kind.PlanBody{Name: "basic", Version: 1, Currency: "EUR", Months: 1, Fees: []kind.Fee{{Name: "base", Amount: 500}}})
+	w.do(kind.SubscriptionSet, kind.SubscriptionBody{ID: ledgertest.ID("sub"), Customer: who, Plan: "basic", Change: kind.ChangeNow, Start: day(1, 1)})
+	w.Now = day(4, 2)
+	wantBalance(w.wantVerified(w.issue(who, "2026-03"), "15.00"), "8.00")
 }

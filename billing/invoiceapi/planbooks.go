@@ -6,8 +6,10 @@ import (
 	"slices"
 
 	"github.com/creto-systems/creto/billing"
+	"github.com/creto-systems/creto/billing/invoice"
 	"github.com/creto-systems/creto/billing/invoicing"
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/meter"
 	"github.com/creto-systems/creto/meter/customer"
 	"github.com/creto-systems/creto/meter/versions"
 	"github.com/creto-systems/creto/nhi"
@@ -19,6 +21,8 @@ import (
 type tenure struct {
 	from, to int64
 	book     string // empty if they name none
+	account  nhi.ID // of the subscription
+	started  int64  // when the subscription did
 }
 
 // distance returns how far a time is from the tenure, or 0 if it is within it.
@@ -44,7 +48,7 @@ func (s *session) tenuresOf(ctx context.Context, view ledger.View, who nhi.ID, f
 			if !ok || terms.Standing == customer.Canceled {
 				continue
 			}
-			t := tenure{from: start, to: starts[i+1]}
+			t := tenure{from: start, to: starts[i+1], account: terms.Account, started: terms.Start}
 			if book, _, published := billing.LookupBook(view, plan.Book, versions.Latest); published {
 				t.book = book.ID
 			} else if plan.Book != (nhi.Digest{}) && t.from < to && from < t.to {
@@ -65,39 +69,37 @@ func (list tenures) named() tenures {
 	return slices.DeleteFunc(slices.Clone(list), func(t tenure) bool { return t.book == "" })
 }
 
-// nearest returns the book of the tenure that is closest to a time, or "" if there is none.
-func (list tenures) nearest(at int64) string {
+// nearest returns the tenure that is closest to a time, or the zero value if there is none.
+func (list tenures) nearest(at int64) tenure {
 	if len(list) == 0 {
-		return ""
+		return tenure{}
 	}
-	return slices.MinFunc(list, func(a, b tenure) int { return cmp.Compare(a.distance(at), b.distance(at)) }).book
+	return slices.MinFunc(list, func(a, b tenure) int { return cmp.Compare(a.distance(at), b.distance(at)) })
 }
 
-// bookAt returns the book of a time in a period. Of overlapping plans, the one that lasts longer in the
-// period decides.
-func (list tenures) bookAt(at, periodEnd int64) (string, error) {
+// planSpan is a time with one book. It ends where a later one begins.
+type planSpan struct {
+	from    int64
+	book    string // empty if no plan names one
+	account nhi.ID // of its plan, if plans with different books overlap in the period
+}
+
+// at returns the books of a time with their accounts, that of the oldest subscription first.
+func (list tenures) at(at int64) (spans []planSpan) {
 	running := slices.DeleteFunc(list.named(), func(t tenure) bool { return t.distance(at) > 0 })
 	if len(running) == 0 {
-		return list.nearest(at), nil
+		running = tenures{list.nearest(at)}
 	}
-	end := func(t tenure) int64 { return min(t.to, periodEnd) }
-	longest := slices.MaxFunc(running, func(a, b tenure) int { return cmp.Compare(end(a), end(b)) })
-	if i := slices.IndexFunc(running, func(t tenure) bool { return end(t) == end(longest) && t.book != longest.book }); i >= 0 {
-		a, b := longest.book, running[i].book
-		return "", problem(invoicing.NoBook, "the customer's plans name several price books (%s, %s): choose one", min(a, b), max(a, b))
+	slices.SortStableFunc(running, func(a, b tenure) int { return cmp.Compare(a.started, b.started) })
+	for _, t := range running {
+		spans = append(spans, planSpan{at, t.book, t.account})
 	}
-	return longest.book, nil
-}
-
-// planSpan is a time with one book. It ends where the next one begins.
-type planSpan struct {
-	from int64
-	book string // empty if no plan names one
+	return spans
 }
 
 // spans divides [from, to) by the books of the plans that have begun by its end. Later plans do not
 // count, so that a new subscription leaves the invoiced months as they are.
-func (list tenures) spans(from, to int64) (spans []planSpan, err error) {
+func (list tenures) spans(from, to int64) (spans []planSpan) {
 	begun := slices.DeleteFunc(slices.Clone(list), func(t tenure) bool { return t.from >= to })
 	cuts := []int64{from}
 	for _, x := range begun {
@@ -108,19 +110,22 @@ func (list tenures) spans(from, to int64) (spans []planSpan, err error) {
 			}
 		}
 	}
-	for _, at := range slices.Sorted(slices.Values(cuts)) {
-		if at < from || at >= to {
-			continue
+	cuts = slices.DeleteFunc(slices.Sorted(slices.Values(cuts)), func(at int64) bool { return at < from || at >= to })
+	overlap := slices.ContainsFunc(cuts, func(at int64) bool {
+		now := begun.at(at)
+		return slices.ContainsFunc(now, func(x planSpan) bool { return x.book != now[0].book })
+	})
+	var last []planSpan
+	for _, at := range cuts {
+		now := begun.at(at)
+		if !overlap {
+			now = []planSpan{{from: at, book: now[0].book}}
 		}
-		book, err := begun.bookAt(at, to)
-		if err != nil {
-			return nil, err
-		}
-		if len(spans) == 0 || spans[len(spans)-1].book != book {
-			spans = append(spans, planSpan{at, book})
+		if !slices.EqualFunc(last, now, func(a, b planSpan) bool { return a.book == b.book && a.account == b.account }) {
+			spans, last = append(spans, now...), now
 		}
 	}
-	return spans, nil
+	return spans
 }
 
 // planBooks divides a customer's period by book. Where no plan names one, it has that of the first plan
@@ -130,20 +135,49 @@ func (s *session) planBooks(ctx context.Context, who nhi.ID, from, to int64, boo
 	if err != nil {
 		return nil, err
 	}
-	spans, err := list.spans(from, to)
+	spans := list.spans(from, to)
 	begun := slices.ContainsFunc(list, func(t tenure) bool { return t.from < to })
 	for i, x := range spans {
 		if x.book != "" {
 			continue
 		}
-		if next := list.nearest(from); !begun && books.at(next, from) != nil {
+		if next := list.nearest(from).book; !begun && books.at(next, from) != nil {
 			spans[i].book = next
 		} else if spans[i].book, err = byDefault(); err != nil {
-			if spans[i].book = list.named().nearest(x.from); spans[i].book == "" {
+			if spans[i].book = list.named().nearest(x.from).book; spans[i].book == "" {
 				return nil, err
 			}
-			err = nil
 		}
 	}
-	return spans, err
+	return spans, nil
+}
+
+// placeAccounts notes which of the plans that run at the same time each account's usage is on: that of the
+// nearest account above it.
+func (s *session) placeAccounts(t *invoice.Terms) error {
+	if !slices.ContainsFunc(t.Prices, func(p invoice.Pricing) bool { return p.Account != "" }) {
+		return nil
+	}
+	for i := range t.Prices {
+		t.Prices[i].Below = nil
+	}
+	for _, source := range t.Usage {
+		name := cmp.Or(source.At, source.Account)
+		account, err := nhi.ParseID(name)
+		if err != nil {
+			return problem(invoicing.Invalid, "read the account of some usage: %w", err)
+		}
+		path, _, _ := meter.PathAt(s.view, account, cmp.Or(source.End, versions.Latest)-1)
+		placed := make(map[int64]bool) // by the start of the prices
+		for _, above := range path {
+			for i, p := range t.Prices {
+				if from := p.From.UnixNano(); p.Account == above.String() && !placed[from] {
+					if placed[from] = true; above != account && !slices.Contains(p.Below, name) {
+						t.Prices[i].Below = append(p.Below, name)
+					}
+				}
+			}
+		}
+	}
+	return nil
 }

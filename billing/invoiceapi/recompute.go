@@ -22,6 +22,7 @@ type basis struct {
 	byCalendar bool   // included units follow the calendar month
 	asStated   bool   // the invoice's own included units apply
 	baseline   bool   // later reversals do not count
+	arrivedBy  int64  // if set, usage that was committed from then on does not count
 }
 
 // present returns the basis with all that is known now.
@@ -76,8 +77,12 @@ func (r *restater) compute(ctx context.Context, x *stretch, b *basis, funds []in
 	log := &indexedLog{s: r.session, span: p, header: header, customer: r.customer}
 	sources, err := invoicing.SourcesOf(ctx, log, invoice.AllCharges(book, t), meters)
 	if err == nil {
+		sources.Arrived = min(sources.Arrived, cmp.Or(b.arrivedBy, sources.Arrived))
 		t.EventTime = b.eventTime(x.period, x.to, sources)
 		t.Usage, err = b.usage(ctx, sources, x.doc)
+	}
+	if err == nil {
+		err = r.placeAccounts(t)
 	}
 	if err == nil {
 		err = r.addPlans(ctx, x, b, log, book, meters, t)

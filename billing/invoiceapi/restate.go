@@ -18,6 +18,7 @@ import (
 // statement is what an invoice has computed for a stretch, without automatic top-ups.
 type statement struct {
 	net      price.Decimal
+	fees     price.Decimal // before discounts
 	funds    []invoice.Fund
 	shifts   []invoice.Shift
 	closing  []invoice.Balance
@@ -29,7 +30,7 @@ type statement struct {
 
 // ownStatement returns what an invoice says about its own time.
 func ownStatement(doc *invoice.Invoice) statement {
-	s := statement{net: number(doc.Net), funds: withoutTopUps(doc.Terms.Funds), shifts: doc.Terms.Shifts, closing: slices.Clone(doc.Balances), unpriced: doc.Unpriced}
+	s := statement{net: number(doc.Net), fees: feesOf(doc.Terms), funds: withoutTopUps(doc.Terms.Funds), shifts: doc.Terms.Shifts, closing: slices.Clone(doc.Balances), unpriced: doc.Unpriced}
 	for _, l := range doc.Lines {
 		if l.Kind == invoice.LineRestated {
 			s.net = s.net.Sub(number(l.Amount))
@@ -41,6 +42,15 @@ func ownStatement(doc *invoice.Invoice) statement {
 		}
 	}
 	return s
+}
+
+func feesOf(t *invoice.Terms) (sum price.Decimal) {
+	for _, f := range t.Fees {
+		if f.Adjusts == nil {
+			sum = sum.Add(number(f.Amount))
+		}
+	}
+	return sum
 }
 
 // number reads an amount of an invoice that matches its record, or that was just computed.
@@ -122,7 +132,17 @@ func (r *restater) restate(ctx context.Context, out *invoicing.Earlier) error {
 	if out.Shifts = shifts; len(out.Restated) > 0 {
 		out.Restated[len(out.Restated)-1].Unfunded = money.Add(rest)
 	}
+	for _, x := range r.increases {
+		out.Shifts = out.Restated[x.position].PayFromWallets(open, out.Shifts, x.fees, x.meters, time.Unix(0, r.own.from))
+	}
 	return nil
+}
+
+// increase describes a restatement that adds to what was billed.
+type increase struct {
+	position int
+	fees     price.Decimal // by how much they have changed
+	meters   []string
 }
 
 // leaves reports whether the request goes on without a stretch that has an error.
@@ -158,7 +178,7 @@ func (r *restater) readStatements(ctx context.Context, list []*stretch, open []i
 			return nil, r.cannotRestate(list[0], invoicing.MissingDocument(record))
 		}
 	}
-	list = slices.DeleteFunc(slices.Clone(list), func(x *stretch) bool { return x.record == nil && x.to <= r.oldUntil() })
+	list = slices.DeleteFunc(slices.Clone(list), func(x *stretch) bool { return x.record == nil && x.billedFrom == 0 && x.to <= r.oldUntil() })
 	for _, x := range list {
 		if x.record != nil {
 			x.doc = r.docs[x.record.GetNumber()]
@@ -170,15 +190,17 @@ func (r *restater) readStatements(ctx context.Context, list []*stretch, open []i
 	}
 	next := statement{funds: open}
 	for _, x := range slices.Backward(list) {
-		if x.last = x.own; x.record == nil {
+		if x.last = x.own; x.record == nil && x.billedFrom == 0 {
 			x.last = untouchedFunds(next)
 		}
 		r.eachRestatement(x, func(on *invoice.Invoice, y *invoice.Restatement) {
 			if y.Terms != nil && y.Invoice == x.record.GetNumber() && y.From.UnixNano() == x.from && y.To.UnixNano() == x.to && len(y.Balances) == len(y.Terms.Funds) {
-				x.last = statement{y.Owed, y.Terms.Funds, y.Terms.Shifts, y.Balances, append(slices.Clip(x.last.unpriced), y.Unpriced...), true, ratesOn(on, y.Inputs(on.Tenant))}
+				x.last = statement{y.Owed, feesOf(y.Terms), y.Terms.Funds, y.Terms.Shifts, y.Balances, append(slices.Clip(x.last.unpriced), y.Unpriced...), true, ratesOn(on, y.Inputs(on.Tenant))}
 			}
 		})
-		next = x.last
+		if x.billedFrom == 0 {
+			next = x.last
+		}
 	}
 	return list, nil
 }
@@ -229,6 +251,11 @@ func (r *restater) restateOne(ctx context.Context, x *stretch, list []*stretch, 
 	if err != nil {
 		return err
 	}
+	if x.billedFrom != 0 {
+		if billable, err := r.setUnbilledPart(ctx, x, *b); err != nil || !billable {
+			return err
+		}
+	}
 	inv, err := r.compute(ctx, x, b, x.last.funds, shifts)
 	if err != nil {
 		return err
@@ -256,6 +283,9 @@ func (r *restater) restateOne(ctx context.Context, x *stretch, list []*stretch, 
 	}
 	if moved || !y.Difference().IsZero() || len(y.Unpriced) > 0 {
 		out.Restated = append(out.Restated, y)
+	}
+	if inv != nil && y.Difference().Sign() > 0 {
+		r.increases = append(r.increases, increase{len(out.Restated) - 1, feesOf(inv.Terms).Sub(x.last.fees), inv.BilledMeters()})
 	}
 	return nil
 }
@@ -287,29 +317,6 @@ func (r *restater) newlyUnpriced(ctx context.Context, inv *invoice.Invoice, list
 	}), err
 }
 
-// creditedUsage returns how much of a stretch's decrease its credit notes for usage have refunded.
-func (r *restater) creditedUsage(ctx context.Context, x *stretch, y invoice.Restatement) (sum price.Decimal, err error) {
-	if x.record.GetCredited() == 0 {
-		return sum, nil
-	}
-	record, err := r.record(ctx, x.record.GetNumber())
-	if err != nil {
-		return sum, err
-	}
-	var usage uint64
-	for _, note := range record.GetCreditNotes() {
-		if strings.HasPrefix(note.GetReason(), invoicing.UsageRefund) {
-			usage += note.GetAmount()
-		}
-	}
-	if usage < record.GetCredited() && y.Owed.Less(y.Billed) && !y.Left {
-		r.warn(invoicing.AlreadyCredited, "this invoice refunds a part of %s, in addition to its credit notes", record.GetNumber())
-	}
-	currency := record.GetCurrency()
-	net := number(x.doc.Net).Mul(price.Major(usage, currency)).QuoRound(price.Major(record.GetTotal(), currency), price.CurrencyPlaces(currency), price.HalfUp)
-	return price.Min(net, price.Shortfall(x.own.net, y.Owed)), nil
-}
-
 // takeBack cancels what other invoices have settled for the new invoice's own time, which then had a
 // void one. It fails if one has billed that time in place of an invoice.
 func (r *restater) takeBack(out *invoicing.Earlier) error {
@@ -329,7 +336,7 @@ func (r *restater) takeBack(out *invoicing.Earlier) error {
 			continue
 		}
 		for _, y := range doc.Terms.Restated {
-			if y.Invoice == "" && y.Terms != nil && !y.Left && r.own.overlaps(y.From.UnixNano(), y.To.UnixNano()) {
+			if whole := y.Invoice == "" && y.Terms != nil && y.Billed.IsZero(); whole && !y.Left && r.own.overlaps(y.From.UnixNano(), y.To.UnixNano()) {
 				return problem(invoicing.AlreadyBilled, "invoice %s has billed this period, in its line %q", record.GetNumber(), y.Name)
 			}
 		}
@@ -355,6 +362,8 @@ func (r *restater) newRestatement(x *stretch) invoice.Restatement {
 // name returns the name of a stretch's line.
 func (r *restater) name(x *stretch) string {
 	switch {
+	case x.billedFrom != 0 && !x.last.restated:
+		return causeLate + " of " + r.describe(x)
 	case x.record == nil && !x.last.restated:
 		return "not invoiced before: " + r.describe(x)
 	case len(x.causes) == 0:

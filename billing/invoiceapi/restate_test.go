@@ -123,6 +123,39 @@ func TestCreditNotesAndReversals(t *testing.T) {
 	}
 }
 
+func TestCreditNoteWithTheAmountOfARefundStopsItsCustomer(t *testing.T) {
+	for _, cents := range []uint64{357, 300} { // with and without tax
+		w, who, event := newBilled(t)
+		w.do(kind.InvoiceCredit, kind.CreditNoteBody{Invoice: "INV-000001", Amount: cents, Reason: "counted twice"})
+		w.reverse(event, "twice")
+		w.goToDay(time.March, 2)
+		if _, err := w.service.IssueInvoice(t.Context(), w.request(who, "2026-02")); err == nil || !strings.Contains(err.Error(), "CN-000001 has the same amount") {
+			t.Errorf("got %v, want an error about the note", err)
+		}
+		w.wantNet(who, "2026-02", "0.00", leaveEarlier)
+	}
+}
+
+func TestMonthBeforeThePricesStopsItsCustomer(t *testing.T) {
+	w := newWorld(t)
+	who := w.addCustomer("acme")
+	book := w.activate("{id: later, currency: EUR, effective: 2026-02-01, charges: [{id: only, meter: tokens, tiers: [{price: 1}]}]}")
+	w.movePlan(who, book, kind.SubscriptionBody{Change: kind.ChangeNow})
+	w.use(who, "tokens", 100)
+	w.goToDay(time.February, 2)
+	w.use(who, "tokens", 20)
+	w.goToDay(time.March, 2)
+	if _, err := w.service.IssueInvoice(t.Context(), w.request(who, "2026-02")); err == nil || !strings.Contains(err.Error(), "January 2026") {
+		t.Errorf("got %v, want an error about January", err)
+	}
+	if inv, _ := w.bill(who, "2026-02", leaveEarlier); inv.Net != "20.00" {
+		t.Errorf("got %s without January, want 20.00", inv.Net)
+	}
+	w.use(who, "tokens", 3)
+	w.goToDay(time.April, 2)
+	w.wantNet(who, "2026-03", "3.00")
+}
+
 func TestDifferenceThatIsLeftStaysLeft(t *testing.T) {
 	w, who, event := newBilled(t)
 	w.reverse(event, "refunded in cash")

@@ -27,6 +27,9 @@ type stretch struct {
 	record   *cretov1.Invoice // nil if it has none
 	causes   []string         // the kinds of new facts that concern it
 	touched  bool             // there are some, or an invoice for it has changed
+	// billedFrom is set for a month without an invoice that ended before the customer was created, or before
+	// the cluster could restate. Only the usage that was committed from that time on is billed.
+	billedFrom int64
 
 	doc    *invoice.Invoice
 	failed error     // why it has no baseline
@@ -86,8 +89,8 @@ func (r *restater) firstUse() (int64, error) {
 }
 
 // billable returns the stretches that the new invoice can settle. A month without an invoice is one if
-// the customer existed in it, and the cluster could restate. The first invoice names the others, and
-// so does the one after an assignment or late usage.
+// the customer existed in it and the cluster could restate, or if late usage can fall in it. The first
+// invoice names the months that it leaves, and so does the one after an assignment.
 func (r *restater) billable(ctx context.Context) ([]*stretch, error) {
 	if r.req.GetPreview() || r.view.Active() < level.Restatements {
 		return r.stretches(r.own.from), nil
@@ -105,15 +108,16 @@ func (r *restater) billable(ctx context.Context) ([]*stretch, error) {
 	if err != nil {
 		return nil, err
 	}
-	late, err := r.lateUsageOf(ctx, r.customer, r.own.from)
-	for _, a := range late {
-		first = min(first, a.used)
-	}
-	beforeStart := slices.ContainsFunc(late, func(a arrival) bool { return a.used < start })
-	if err == nil && (issued == 0 || issued < r.upgrade.index || len(assigned) > 0 || beforeStart) {
+	if issued == 0 || issued < r.upgrade.index || len(assigned) > 0 {
 		err = r.warnUnbilled(ctx, first, start)
 	}
-	return r.stretches(start), err
+	list := r.stretches(start - int64(invoice.MaxDelay))
+	for _, x := range list {
+		if x.record == nil && x.to <= start {
+			x.billedFrom = start
+		}
+	}
+	return list, err
 }
 
 // warnUnbilled lists the months until start that have no invoice, but fees or, after first, usage.
@@ -139,7 +143,7 @@ func (r *restater) warnUnbilled(ctx context.Context, first, start int64) error {
 			if err != nil && !hasCode(err, invoicing.Pruned) {
 				return err
 			}
-			used = err == nil && p.hasUsage(p.origins[r.customer], p.to)
+			used = err == nil && p.hasTimelyUsage(p.origins[r.customer])
 		}
 		if used || r.isSubscribed(x.from, x.to) {
 			months = append(months, r.describe(x))
@@ -363,10 +367,17 @@ func (r *restater) touchReassigned(ctx context.Context, list []*stretch, since u
 // customer, finding usage in them would read the whole log in every run.
 func (r *restater) touchUninvoiced(ctx context.Context, list []*stretch, due bool) (err error) {
 	if len(list) > 0 && !due {
-		due, err = r.isActive(ctx, list[0].from)
+		due, err = r.isActive(ctx, max(list[0].from, list[0].billedFrom))
 	}
 	for _, x := range list {
-		x.touched = x.touched || due
+		if x.billedFrom == 0 || !due || err != nil {
+			x.touched = x.touched || due
+			continue
+		}
+		var late bool
+		if late, err = r.hasUsageSince(ctx, x); late {
+			x.touch(causeLate)
+		}
 	}
 	return err
 }

@@ -26,6 +26,8 @@ type DraftRequest struct {
 	TaxHook TaxHook
 	// OnePeriod treats the log as one billing period even if it spans several months.
 	OnePeriod bool
+	// PlaceAccounts sets invoice.Pricing.Below in terms that have their usage. It can be nil.
+	PlaceAccounts func(*invoice.Terms) error
 
 	// Customer selects whom to bill. If nil, all of the tenant's usage is priced and the invoice
 	// cannot be issued. The remaining fields need a customer.
@@ -87,6 +89,11 @@ func (s *Service) Prepare(ctx context.Context, req *DraftRequest) (*invoice.Draf
 	if req.Customer != nil {
 		if terms, err = s.fetchTerms(ctx, req, meters); err != nil {
 			return nil, err
+		}
+		if req.PlaceAccounts != nil {
+			if err := req.PlaceAccounts(terms); err != nil {
+				return nil, err
+			}
 		}
 		if err := SetOpening(ctx, req.Log, req.Book, meters, terms); err != nil {
 			return nil, err

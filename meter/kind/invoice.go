@@ -43,7 +43,8 @@ type InvoiceBody struct {
 	Prices   []BookSpan `cbor:"14,keyasint,omitempty" json:",omitempty"` // in time order, if several books apply; the last has Book
 }
 
-// BookSpan is a time in which a price book applies. It ends where the next one begins.
+// BookSpan is a time in which a price book applies. It ends where a later one begins. Plans that run
+// at the same time have spans with the same start.
 type BookSpan struct {
 	From int64      `cbor:"1,keyasint"` // ns
 	Book nhi.Digest `cbor:"2,keyasint"`
@@ -62,7 +63,7 @@ func (b *InvoiceBody) checkPrices() error {
 		return invalid("prices", "are too many, do not cover the period, or do not end with its book")
 	}
 	for i, s := range b.Prices[1:] {
-		if s.From <= b.Prices[i].From {
+		if s.From < b.Prices[i].From {
 			return invalid("prices", "are not in time order")
 		}
 	}

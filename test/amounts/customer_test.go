@@ -48,7 +48,7 @@ type story struct {
 
 var (
 	ownSubscription, otherSubscription = ledgertest.ID("subscription"), ledgertest.ID("other subscription")
-	otherCustomer                      = ledgertest.ID("other")
+	otherCustomer, addOnAccount        = ledgertest.ID("other"), ledgertest.ID("add-on")
 )
 
 // dailyFee is a fee that the days of every period divide.
@@ -67,6 +67,8 @@ var events = []struct {
 	{"reverse", 4, (*story).reverse},
 	{"assign", 3, (*story).assign},
 	{"subscribe", 3, (*story).subscribe},
+	{"add a second plan", 1, (*story).addSecondPlan},
+	{"use the extra meter", 3, (*story).useExtra},
 	{"change plan", 2, (*story).changePlan},
 	{"change the plan's length", 1, (*story).changeLength},
 	{"change prices", 2, (*story).changePrices},
@@ -170,6 +172,8 @@ func (s *story) reverse() bool {
 	e := p.Event(p.Authority, kind.Reverse, kind.ReverseBody{Index: s.leaves[u].Index, Reason: "wrong"})
 	if e.Event.Account = p.customer; u.external {
 		e.Event.Account = must(kind.DecodeCharged(s.leaves[u].Detail)).Account
+	} else if u.onAddOn {
+		e.Event.Account = addOnAccount
 	}
 	s.say("reverse %d of %s", u.units, u.at.Format("Jan 2"))
 	p.accepted(p.Submit(e)[0])
@@ -198,7 +202,8 @@ func (s *story) assign() bool {
 func (s *story) publish(r raise) nhi.Digest {
 	t := tariffs[r.book]
 	return s.p.approve(fmt.Sprintf(`{"id":%q,"currency":"USD","effective":"%sT00:00:00Z","charges":[
-		{"id":"units","meter":"units","tiers":[{"up_to":"%d","price":"%d"},{"price":"%d"}]}]}`,
+		{"id":"units","meter":"units","tiers":[{"up_to":"%d","price":"%d"},{"price":"%d"}]},
+		{"id":"extra","meter":"extra","tiers":[{"price":"%[5]d"}]}]}`,
 		t.id, r.from.Format(time.DateOnly), t.first, r.factor*t.high/100, r.factor*t.other/100)).Hash()
 }
 
@@ -252,6 +257,40 @@ func (s *story) subscribe() bool {
 	s.say("subscribe from %s, trial until %s", c.start.Format("Jan 2"), c.trialEnd.Format("Jan 2"))
 	body.Plan = s.addPlan(c.start, []int{1, 1, 3}[s.random.IntN(3)])
 	s.p.do(kind.SubscriptionSet, body)
+	return true
+}
+
+func (s *story) addSecondPlan() bool {
+	if _, ok := s.changeable(); !ok || !s.upgraded || s.a.addOn != nil {
+		return false
+	}
+	x, p := &addOn{s.now, s.random.IntN(len(tariffs))}, s.p
+	if _, published := s.books[x.book]; !published {
+		s.books[x.book] = s.publish(raise{x.book, ledgertest.Start, 1})
+	}
+	s.say("add a plan with book %s", tariffs[x.book].id)
+	p.do(kind.Account, kind.AccountBody{ID: addOnAccount, Parent: p.customer, Type: "team"})
+	p.do(kind.PlanSet, kind.PlanBody{Name: "add-on", Version: 1, Currency: "USD", Months: 1, Book: s.books[x.book]})
+	p.do(kind.SubscriptionSet, kind.SubscriptionBody{ID: addOnAccount, Customer: p.customer, Account: addOnAccount, Plan: "add-on", Change: kind.ChangeNow})
+	s.a.addOn = x
+	return true
+}
+
+// useExtra reports usage of either plan, from the last 30 days.
+func (s *story) useExtra() bool {
+	if s.a.addOn == nil {
+		return false
+	}
+	u, p := &use{at: s.now, units: int64(1 + s.random.IntN(60)), extra: true, onAddOn: s.random.IntN(3) > 0}, s.p
+	if at := s.now.Add(-time.Duration(s.random.IntN(30*24))*time.Hour - 30*time.Second); at.After(s.a.addOn.start) {
+		u.at = at
+	}
+	e := p.Event(p.Authority, kind.Usage, kind.UsageBody{Quantities: []verify.Quantity{{Meter: "extra", N: uint64(u.units)}}})
+	if e.Event.Account, e.Event.ClientTime = p.customer, u.at.UnixNano(); u.onAddOn {
+		e.Event.Account = addOnAccount
+	}
+	s.say("use %d extra at %s, on the add-on: %t", u.units, u.at.Format("Jan 2 15:04"), u.onAddOn)
+	s.leaves[u], s.a.usage = p.accepted(p.Submit(e)[0]), append(s.a.usage, u)
 	return true
 }
 

@@ -13,6 +13,7 @@ type account struct {
 	usage     []*use
 	assigned  bool // the external ID is this customer's
 	plan      *contract
+	addOn     *addOn
 	discounts map[time.Time]int64 // percent, by month
 	credit    *credit
 	raises    []raise            // in time order
@@ -23,6 +24,13 @@ type use struct {
 	at                 time.Time
 	units              int64
 	external, reversed bool
+	extra, onAddOn     bool // of the meter that no plan includes; at the add-on's account
+}
+
+// addOn is a second subscription, without a fee. It starts while the first one runs, and does not end.
+type addOn struct {
+	start time.Time
+	book  int
 }
 
 // contract is a subscription. Its periods begin on the day of its start, and anew with a plan of another length.
@@ -157,28 +165,37 @@ func (a *account) included(at time.Time) (n int, units int64) {
 	return len(periods), units
 }
 
-// bookAt returns the book of the plan that the customer has at a time, or else of the nearest one.
-func (a *account) bookAt(at time.Time) (book int) {
+// bookOf returns the book of the plan that some usage is on, or else of the nearest one.
+func (a *account) bookOf(u *use) (book int) {
 	if a.plan == nil {
 		return 0
 	}
+	canceled := false
 	for i, t := range a.plan.terms {
-		if !t.canceled && (i == 0 || !t.from.After(at)) {
+		if begun := i == 0 || !t.from.After(u.at); begun && !t.canceled {
 			book = t.book
+		} else if begun {
+			canceled = true
 		}
+	}
+	if a.addOn != nil && (u.onAddOn || canceled) {
+		return a.addOn.book
 	}
 	return book
 }
 
 // price returns what units of a time cost, after the month has had some in the same book.
-func (a *account) price(at time.Time, before, units int64) int64 {
-	book, factor := a.bookAt(at), int64(1)
+func (a *account) price(u *use, before, units int64) int64 {
+	book, factor := a.bookOf(u), int64(1)
 	for _, r := range a.raises {
-		if r.book == book && !r.from.After(at) {
+		if r.book == book && !r.from.After(u.at) {
 			factor = r.factor
 		}
 	}
 	t := tariffs[book]
+	if u.extra {
+		return factor * units * t.other
+	}
 	high := min(units, max(0, t.first-before))
 	return factor * (high*t.high + (units-high)*t.other)
 }
@@ -192,15 +209,19 @@ func (a *account) charges() map[time.Time]int64 {
 	byMonth, used, counted := map[time.Time]int64{}, map[int]int64{}, map[tiers]int64{}
 	for _, u := range slices.SortedStableFunc(slices.Values(a.usage), func(x, y *use) int { return x.at.Compare(y.at) }) {
 		inTrial := a.plan != nil && !u.at.Before(a.plan.start) && u.at.Before(a.plan.trialEnd)
-		if u.reversed || u.external && !a.assigned || inTrial {
+		if u.reversed || u.external && !a.assigned || inTrial && !u.onAddOn {
+			continue
+		}
+		if u.extra {
+			byMonth[a.month(u.at)] += a.price(u, 0, u.units)
 			continue
 		}
 		period, units := a.included(u.at)
 		free := min(u.units, max(0, units-used[period]))
 		used[period] += free
 		if month := a.month(u.at); !a.unbilled[month] {
-			k := tiers{month, a.bookAt(u.at)}
-			byMonth[month] += a.price(u.at, counted[k], u.units-free)
+			k := tiers{month, a.bookOf(u)}
+			byMonth[month] += a.price(u, counted[k], u.units-free)
 			counted[k] += u.units - free
 		}
 	}

@@ -1,0 +1,94 @@
+package invoiceapi
+
+import (
+	"testing"
+
+	"github.com/creto-systems/creto/ledger/ledgertest"
+	"github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/meter/price"
+	"github.com/creto-systems/creto/nhi"
+)
+
+func (w *world) addAccount(name string, parent nhi.ID) nhi.ID {
+	w.do(kind.Account, kind.AccountBody{ID: ledgertest.ID(name), Parent: parent, Type: "team"})
+	return ledgertest.ID(name)
+}
+
+// addPlan gives a customer a second subscription, at a new account under its own.
+func (w *world) addPlan(who nhi.ID, book *price.Book) (account nhi.ID) {
+	account = w.addAccount("account of "+book.ID, who)
+	w.do(kind.PlanSet, kind.PlanBody{Name: book.ID, Version: 1, Currency: "EUR", Months: 1, Book: book.Hash()})
+	w.do(kind.SubscriptionSet, kind.SubscriptionBody{ID: account, Customer: who, Account: account, Plan: book.ID, Change: kind.ChangeNow})
+	return account
+}
+
+func TestPlansAtTheSameTimeHaveTheirOwnPrices(t *testing.T) {
+	// The main plan's account uses 10 units, and an account under the second plan's uses 100.
+	for name, c := range map[string]struct{ main, second, mainMeter, secondMeter, net string }{
+		"one meter":       {"meter: tokens, tiers: [{price: 2}]", "meter: tokens, tiers: [{price: 1}]", "tokens", "tokens", "120.00"},
+		"tiers":           {"meter: tokens, tiers: [{up_to: 10, price: 2}, {price: 9}]", "meter: tokens, tiers: [{up_to: 10, price: 3}, {price: 1}]", "tokens", "tokens", "140.00"},
+		"minimums":        {"meter: tokens, tiers: [{price: 2}], minimum: 50", "meter: calls, tiers: [{price: 1}], minimum: 500", "tokens", "calls", "550.00"},
+		"crossed meters":  {"meter: tokens, tiers: [{price: 2}]", "meter: calls, tiers: [{price: 1}]", "calls", "tokens", "210.00"},
+		"peaks":           {"meter: peak, tiers: [{price: 2}]", "meter: peak, tiers: [{price: 1}]", "peak", "peak", "120.00"},
+		"one plan's peak": {"meter: tokens, tiers: [{price: 2}]", "meter: peak, tiers: [{price: 1}]", "peak", "peak", "100.00"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t)
+			acme := w.addCustomer("acme")
+			main, second := w.sell("main", 1, c.main), w.sell("second", 1, c.second)
+			w.Now = day(2, 1)
+			w.movePlan(acme, main, kind.SubscriptionBody{Change: kind.ChangeNow, Start: day(2, 1)})
+			team := w.addAccount("team", w.addPlan(acme, second))
+			w.use(acme, c.mainMeter, 10)
+			w.use(team, c.secondMeter, 100)
+			w.Now = day(3, 2)
+			w.wantVerified(w.issue(acme, "2026-02"), c.net)
+		})
+	}
+}
+
+func TestSecondPlanBeginsAndEndsWithinAMonth(t *testing.T) {
+	w := newWorld(t)
+	acme := w.addCustomer("acme")
+	w.movePlan(acme, w.sell("main", 1, "meter: tokens, tiers: [{price: 2}]"), kind.SubscriptionBody{Change: kind.ChangeNow})
+	second := w.sell("second", 1, "meter: tokens, tiers: [{price: 1}]")
+	w.sell("second", 15, "meter: tokens, tiers: [{price: 0.5}]")
+	w.Now = day(1, 10)
+	account := w.addPlan(acme, second)
+	w.use(account, "tokens", 100)
+	w.use(acme, "tokens", 1)
+	w.Now = day(1, 16)
+	w.use(account, "tokens", 100)
+	w.Now = day(1, 20)
+	w.do(kind.SubscriptionCancel, kind.StandingBody{Subscription: account, Change: kind.ChangeProrated})
+	w.Now = day(1, 21)
+	w.use(account, "tokens", 1000)
+	w.Now = day(2, 2)
+	w.wantVerified(w.issue(acme, "2026-01"), "2152.00")
+
+	w.useAt(day(1, 12), w.addAccount("team", account), "tokens", 7)
+	w.Now = day(3, 2)
+	w.wantVerified(w.issue(acme, "2026-02"), "7.00")
+}
+
+// The level is 0 for 10 days at the first price, and 31 for 21 days at the second.
+func TestLevelHasThePricesOfItsTime(t *testing.T) {
+	for _, recurring := range []bool{false, true} {
+		w := newWorld(t)
+		acme := w.addCustomer("acme")
+		w.do(kind.MeterDefine, kind.MeterBody{Name: "disk", Version: 1, Unit: "gb", Aggregation: kind.WeightedSum, Recurring: recurring})
+		w.sell("standard", 1, "meter: disk, tiers: [{price: 100}]")
+		w.sell("standard", 11, "meter: disk, tiers: [{price: 1}]")
+		w.activate("{id: standard, currency: EUR, effective: 2026-02-08, charges: [{id: only, meter: disk, tiers: [{price: 5}]}]}")
+		w.Now = day(1, 12)
+		w.useAt(day(1, 11), acme, "disk", 31)
+		w.Now = day(2, 2)
+		if w.wantVerified(w.issue(acme, "2026-01"), "21.00"); !recurring {
+			continue
+		}
+		w.Now = day(2, 16)
+		w.useAt(day(2, 15), acme, "disk", 2)
+		w.Now = day(3, 2)
+		w.wantVerified(w.issue(acme, "2026-02"), "129.00") // 31 × (7 × 1 + 21 × 5) / 28 + 2 × 14 × 5 / 28
+	}
+}
