@@ -67,8 +67,8 @@ var events = []struct {
 	{"reverse", 4, (*story).reverse},
 	{"assign", 3, (*story).assign},
 	{"subscribe", 3, (*story).subscribe},
-	{"add a second plan", 1, (*story).addSecondPlan},
-	{"use the extra meter", 3, (*story).useExtra},
+	{"add a second plan", 3, (*story).addSecondPlan},
+	{"use the extra meter", 5, (*story).useExtra},
 	{"change plan", 2, (*story).changePlan},
 	{"change the plan's length", 1, (*story).changeLength},
 	{"change prices", 2, (*story).changePrices},
@@ -531,6 +531,7 @@ func tell(t *testing.T, seed uint64, seen map[string]int) (problem string) {
 			seen[e.name]++
 		}
 	}
+	s.goTo(s.now.Add(time.Minute))
 	s.use(false, s.now) // so that the last month has an invoice
 	s.goTo(s.a.month(s.now).AddDate(0, 1, 1))
 	s.run()
