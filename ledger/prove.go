@@ -48,18 +48,23 @@ func (s *Snapshot) HeadProof(slot uint32, epoch uint64, at Anchor) (*verify.Head
 
 // EventProof returns everything that leads from a leaf to an anchor: what a .creto-proof file holds. The error matches
 // ErrNotFound while no epoch under the anchor covers the leaf.
-func (s *Snapshot) EventProof(t Tenant, index uint64, at Anchor) (p *verify.EventProof, err error) {
+func (s *Snapshot) EventProof(t Tenant, index uint64, at Anchor) (*verify.EventProof, error) {
+	return s.EventProofUpTo(t, index, index, at)
+}
+
+// EventProofUpTo is EventProof with a head that also covers a later leaf.
+func (s *Snapshot) EventProofUpTo(t Tenant, index, last uint64, at Anchor) (p *verify.EventProof, err error) {
 	defer store.Recover(&err)
 	e, err := s.Event(t.Slot, index)
 	if err != nil {
 		return nil, err
 	}
-	epoch, head, err := s.SealedSize(t.Slot, index+1)
+	epoch, head, err := s.SealedSize(t.Slot, last+1)
 	if err != nil {
 		return nil, err
 	}
 	if epoch > at.Size {
-		return nil, fmt.Errorf("leaf %d is sealed by epoch %d, the anchor covers %d: %w", index, epoch, at.Size, ErrNotFound)
+		return nil, fmt.Errorf("leaf %d is sealed by epoch %d, the anchor covers %d: %w", last, epoch, at.Size, ErrNotFound)
 	}
 	hp, err := s.HeadProof(t.Slot, epoch, at)
 	if err != nil {

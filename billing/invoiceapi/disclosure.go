@@ -16,10 +16,12 @@ type disclosure struct {
 	recurring []*invoice.Draft // of the file's periods with a recurring meter
 	adjusted  []uint64         // leaves of earlier periods whose reversals a fee refunds
 	shown     []uint64         // ascending
+	costs     redactor
 }
 
 // add notes what an invoice or a restated time needs.
 func (d *disclosure) add(inv *invoice.Invoice, book *price.Book) error {
+	d.costs.add(inv, book)
 	for _, f := range inv.Terms.Fees {
 		if f.Adjusts != nil {
 			d.adjusted = append(d.adjusted, f.Adjusts.Reversed...)

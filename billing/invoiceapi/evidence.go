@@ -32,6 +32,7 @@ type prover struct {
 	published uint64 // leaves under the anchor
 	gap       func(dst []byte, from, to uint64) ([]byte, error)
 	scratch   []byte
+	withCosts bool
 
 	packed map[*price.Book][]byte
 	funds  map[nhi.ID][]*billing.Fund // by customer
@@ -46,8 +47,8 @@ type evidenceFile struct {
 }
 
 // proveAll sends the evidence of each invoice. book is nil unless the request has one.
-func (s *session) proveAll(ctx context.Context, anchor ledger.Anchor, invoices []*invoice.Invoice, book *price.Book, send func(*cretov1.EvidenceChunk) error) (err error) {
-	p := &prover{session: s, send: send, anchor: anchor, packed: make(map[*price.Book][]byte), funds: make(map[nhi.ID][]*billing.Fund)}
+func (s *session) proveAll(ctx context.Context, anchor ledger.Anchor, invoices []*invoice.Invoice, book *price.Book, withCosts bool, send func(*cretov1.EvidenceChunk) error) (err error) {
+	p := &prover{session: s, send: send, withCosts: withCosts, anchor: anchor, packed: make(map[*price.Book][]byte), funds: make(map[nhi.ID][]*billing.Fund)}
 	if p.published, err = s.sealedSize(p.anchor.Size); err != nil {
 		return err
 	}
@@ -74,7 +75,7 @@ func (s *session) proveAll(ctx context.Context, anchor ledger.Anchor, invoices [
 		return err
 	}
 	for _, f := range files {
-		if err := cmp.Or(f.reader.err, p.add(f, f.size, nil, nil)); err != nil {
+		if err := cmp.Or(f.reader.err, p.add(f, f.size, nil, nil, nil)); err != nil {
 			return err
 		}
 		if err := p.flush(f, true); err != nil {
@@ -110,7 +111,8 @@ func (p *prover) begin(ctx context.Context, position int, inv *invoice.Invoice, 
 		}
 	}
 	f := &evidenceFile{position: position, reader: log.reader}
-	shown := new(disclosure)
+	shown := &disclosure{costs: redactor{sold: make(map[string]bool)}}
+	shown.costs.sells = slices.ContainsFunc(inv.AllBooks(), func(b invoice.BookRef) bool { return billing.IsSalesBook(p.view, b.ID) })
 	if err := shown.add(inv, src.Book); err != nil {
 		return nil, err
 	}
@@ -126,15 +128,27 @@ func (p *prover) begin(ctx context.Context, position int, inv *invoice.Invoice, 
 		if inv.Terms.HasCharges() && !shown.admit(leaf, payload) {
 			return nil
 		}
-		return p.add(f, leaf.Index, raw, payload)
+		if !inv.Terms.HasCharges() || p.withCosts {
+			return p.add(f, leaf.Index, raw, payload, nil)
+		}
+		redacted, event, err := shown.costs.redact(leaf, payload)
+		if err != nil {
+			return err
+		} else if redacted == nil {
+			return p.add(f, leaf.Index, raw, payload, nil)
+		}
+		hash := verify.LeafHash(raw)
+		return p.add(f, leaf.Index, redacted, event, hash[:])
 	}
 	header.Rules = p.zoneRules(zones)
 
-	proven := end
-	if !header.Issued {
-		proven = p.lastLeaf(f.reader)
+	proven, last := end, end
+	if !header.Issued { // the last leaf can have a cost, and a record has none
+		if proven, last = p.lastLeaf(f.reader), p.lastLeaf(f.reader); len(records) > 0 {
+			proven = slices.Max(records)
+		}
 	}
-	proof, err := p.snap.EventProof(p.tenant, proven, p.anchor)
+	proof, err := p.snap.EventProofUpTo(p.tenant, proven, last, p.anchor)
 	if err != nil {
 		return nil, err
 	}
@@ -260,11 +274,13 @@ func (s *session) lastLeaf(r *reader) (last uint64) {
 	return slices.Max(append(slices.Clip(r.extra), last))
 }
 
-// add writes an entry after the hashes of the leaves that the file skips before it.
-func (p *prover) add(f *evidenceFile, index uint64, leaf, payload []byte) (err error) {
+// add writes an entry after the hashes of the leaves that the file skips before it. original is the hash
+// of the leaf in the log, if the entry is a redacted copy.
+func (p *prover) add(f *evidenceFile, index uint64, leaf, payload, original []byte) (err error) {
 	if p.scratch, err = p.gap(p.scratch[:0], f.next, index); err != nil {
 		return err
 	}
+	p.scratch = append(p.scratch, original...)
 	// A buffer of fixed size is never copied, and the memory of a call is easy to bound.
 	if len(f.buffer) > 0 && len(f.buffer)+len(leaf)+len(payload)+len(p.scratch)+3*binary.MaxVarintLen32 > chunkSize {
 		if err := p.flush(f, false); err != nil {

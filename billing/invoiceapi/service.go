@@ -250,7 +250,7 @@ func (s *service) StreamEvidence(req *cretov1.StreamEvidenceRequest, stream grpc
 	}
 	_, err = scan.Run(s.Scans, stream, req.GetTenant(), news, func(p scan.Progress) (any, error) {
 		return nil, s.withSession(ctx, req.GetTenant(), p, func(x *session) error {
-			return x.proveAll(ctx, anchor, invoices, book, func(chunk *cretov1.EvidenceChunk) error {
+			return x.proveAll(ctx, anchor, invoices, book, req.GetWithCosts(), func(chunk *cretov1.EvidenceChunk) error {
 				if chunk.GetLast() {
 					chunk.Read = x.info
 				}

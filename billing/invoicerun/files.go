@@ -53,7 +53,7 @@ func (r *run) write(ctx context.Context, outcomes []*Outcome) error {
 		switch complete, err := r.isComplete(o); {
 		case err != nil:
 			o.fail(err)
-		case complete:
+		case complete && !r.WithCosts:
 			o.File, o.invoice = r.base(o)+".json", nil
 		default:
 			todo, invoices = append(todo, o), append(invoices, o.invoice)
@@ -65,7 +65,7 @@ func (r *run) write(ctx context.Context, outcomes []*Outcome) error {
 	r.removePartialFiles(todo)
 	defer r.removePartialFiles(todo)
 	problems, err := invoicing.FetchEvidence(ctx, r.Conn, invoicing.EvidenceRequest{
-		Tenant: r.Tenant, Invoices: invoices, Book: r.Book, Progress: r.Stage("collecting evidence"),
+		Tenant: r.Tenant, Invoices: invoices, Book: r.Book, WithCosts: r.WithCosts, Progress: r.Stage("collecting evidence"),
 		Write: func(i int, data []byte) error { return appendFile(r.partialPath(todo[i]), data) },
 	})
 	if err != nil {

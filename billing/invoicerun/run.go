@@ -35,6 +35,8 @@ type Config struct {
 	// Book is the price book if the cluster does not store it.
 	Book    *price.Book
 	TaxHook invoicing.TaxHook
+	// WithCosts replaces the evidence with files that keep the seller's costs in the billed events.
+	WithCosts bool
 	// Service reads the meters that errors name. It is required with a Signer.
 	Service *invoicing.Service
 	// Stage is called when a stage starts. It returns the receiver of that stage's progress.

@@ -77,7 +77,7 @@ func (s *Service) Check(ctx context.Context, src Source, earlier []Source) (*Che
 	}
 	past := log.history
 	if evidence, ok := src.Log.(*Evidence); ok {
-		past, done.selected = evidence.history, true
+		past, done.selected, done.redacted = evidence.history, true, evidence.redacted
 		if done.issued, err = evidence.checkIssue(given); err != nil {
 			return nil, err
 		}
@@ -124,6 +124,7 @@ func (s *Service) Check(ctx context.Context, src Source, earlier []Source) (*Che
 type checked struct {
 	meters, funds, issued bool
 	selected              bool            // the issuer chose the events, so some may be missing
+	redacted              int             // events from which the issuer has removed its costs
 	included              bool            // included units, and whether the customer had a plan
 	subscriptions         map[string]bool // by ID: the fees of these
 	restated              map[int]bool    // by position: the fees and included units of these
@@ -140,6 +141,7 @@ func (c *checked) unverified(inv *invoice.Invoice) (list []string) {
 		}
 	}
 	note(c.selected, "that no event or record was left out; an auditor checks this with --log")
+	note(c.redacted > 0, "the contents of %d events, from which the issuer has removed its own costs; an auditor checks them with --log", c.redacted)
 	note(!c.meters, "meter definitions")
 	if t := inv.Terms; t != nil {
 		ref, _ := parseLogRef(inv) // Check has parsed it

@@ -24,15 +24,16 @@ type Evidence struct {
 	Book   *price.Book    // from the invoice's charges, or from the file if the invoice has none
 	Report *verify.Report // of the proof that anchors the file
 
-	file    io.ReaderAt
-	header  *EvidenceHeader
-	proof   *verify.EventProof
-	head    *verify.HeadLeaf
-	period  *verify.CompletenessHeader
-	until   int64 // the commit time before which the period has all its usage
-	leaves  uint64
-	books   []*price.Book // from the invoice's charges
-	history *history      // set by Verify
+	file     io.ReaderAt
+	header   *EvidenceHeader
+	proof    *verify.EventProof
+	head     *verify.HeadLeaf
+	period   *verify.CompletenessHeader
+	until    int64 // the commit time before which the period has all its usage
+	leaves   uint64
+	books    []*price.Book // from the invoice's charges
+	history  *history      // set by Verify
+	redacted int           // entries; set by Verify
 }
 
 // OpenEvidence reads the header of an invoice's evidence file and verifies its signatures.
@@ -90,9 +91,15 @@ func (e *Evidence) Verify(ctx context.Context, visit func(*verify.Leaf, []byte) 
 	}
 	e.history = &history{complete: true, final: true, zone: e.header.Zone, rules: e.header.Rules, reversed: make(map[uint64]bool)}
 	var stopped error
-	err = readEvidenceEntries(r, e.head, func(leaf *verify.Leaf, payload []byte) error {
-		if e.header.Issued && leaf.Index >= e.proof.Index || payload == nil && IsRecord(leaf.Kind) {
+	e.redacted = 0
+	err = readEvidenceEntries(r, e.head, func(leaf *verify.Leaf, payload []byte, redacted bool) error {
+		if e.header.Issued && leaf.Index >= e.proof.Index || (payload == nil || redacted) && IsRecord(leaf.Kind) {
 			return newError(BadEvidence, "record %d is incomplete or later than the invoice", leaf.Index)
+		}
+		if redacted && e.books == nil {
+			return newError(BadEvidence, "event %d is redacted, which an invoice of release 0.8 or earlier does not allow", leaf.Index)
+		} else if redacted {
+			e.redacted++
 		}
 		e.history.add(leaf, payload)
 		e.history.leaves = append(e.history.leaves, leaf.Index)

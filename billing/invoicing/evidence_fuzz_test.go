@@ -21,8 +21,10 @@ func FuzzEvidenceFile(f *testing.F) {
 		if _, err := readEvidenceHeader(r); err != nil {
 			return nil, err
 		}
-		err = readEvidenceEntries(r, head, func(l *verify.Leaf, _ []byte) error {
-			indices = append(indices, l.Index)
+		err = readEvidenceEntries(r, head, func(l *verify.Leaf, _ []byte, redacted bool) error {
+			if !redacted {
+				indices = append(indices, l.Index)
+			}
 			return nil
 		})
 		return indices, err

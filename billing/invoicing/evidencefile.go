@@ -19,7 +19,8 @@ import (
 
 // EvidenceMagic starts an evidence file. Byte strings follow, each after its length as a uvarint:
 // the header, then leaf, payload and gap for each entry, then an entry with an empty leaf. A gap
-// is the compact range of the leaves that are skipped before the entry. See docs/formats.md.
+// is the compact range of the leaves that are skipped before the entry. In a redacted entry, it also
+// has the hash of the entry's leaf in the log. See docs/formats.md.
 const EvidenceMagic = "creto-invoice/v1\n"
 
 // EvidenceExtension is the file name extension of evidence files.
@@ -27,14 +28,14 @@ const EvidenceExtension = ".creto-invoice"
 
 const (
 	maxEvidenceHeader = 16 << 20
-	maxGap            = 2 * 53 * sha256.Size
+	maxGap            = (2*53 + 1) * sha256.Size
 )
 
 // EvidenceHeader is the first part of an evidence file.
 type EvidenceHeader struct {
 	// Proof is an event proof. Its head covers all entries.
 	Proof []byte `cbor:"1,keyasint"`
-	// Issued says that Proof is that of the issue record. For a draft it is that of the last entry.
+	// Issued says that Proof is that of the issue record. For a draft it is that of an entry.
 	Issued bool `cbor:"2,keyasint,omitempty"`
 	// Book is the result of pricebook.PackBook. It is empty if the invoice has its charges.
 	Book []byte `cbor:"3,keyasint,omitempty"`
@@ -98,8 +99,8 @@ func readEvidenceHeader(r *bufio.Reader) (*EvidenceHeader, error) {
 }
 
 // readEvidenceEntries passes each entry to visit, and fails unless all are leaves of the log with
-// the given head. What visit sees is proven only if the result is nil.
-func readEvidenceEntries(r *bufio.Reader, head *verify.HeadLeaf, visit func(*verify.Leaf, []byte) error) error {
+// the given head. What visit sees is proven only if the result is nil, and the entry is not redacted.
+func readEvidenceEntries(r *bufio.Reader, head *verify.HeadLeaf, visit func(leaf *verify.Leaf, payload []byte, redacted bool) error) error {
 	factory := &compact.RangeFactory{Hash: rfc6962.DefaultHasher.HashChildren}
 	tree := factory.NewEmptyRange(0)
 	skip := func(gap []byte, to uint64) error {
@@ -144,14 +145,19 @@ func readEvidenceEntries(r *bufio.Reader, head *verify.HeadLeaf, visit func(*ver
 		if payload != nil && nhi.PayloadDigest(payload) != leaf.Payload {
 			return fmt.Errorf("event %d does not match its leaf", leaf.Index)
 		}
+		hash := verify.LeafHash(raw)
+		redacted := leaf.Index >= tree.End() && len(gap) == sha256.Size*(compact.RangeSize(tree.End(), leaf.Index)+1)
+		if redacted {
+			copy(hash[:], gap[len(gap)-sha256.Size:])
+			gap = gap[:len(gap)-sha256.Size]
+		}
 		if err := skip(gap, leaf.Index); err != nil {
 			return err
 		}
-		hash := verify.LeafHash(raw)
 		if err := tree.Append(hash[:], nil); err != nil {
 			return err
 		}
-		if err := visit(leaf, payload); err != nil {
+		if err := visit(leaf, payload, redacted); err != nil {
 			return err
 		}
 	}

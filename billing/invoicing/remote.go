@@ -96,7 +96,9 @@ type EvidenceRequest struct {
 	Tenant   nhi.ID
 	Invoices []*invoice.Invoice
 	Book     *price.Book // if the cluster does not store it
-	Progress Progress
+	// WithCosts keeps the seller's costs in the billed events, so that the files prove those events.
+	WithCosts bool
+	Progress  Progress
 	// Write receives the next bytes of the file of Invoices[i].
 	Write func(i int, data []byte) error
 }
@@ -113,7 +115,7 @@ func FetchEvidence(ctx context.Context, conn grpc.ClientConnInterface, req Evide
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	problems := make([]error, len(req.Invoices))
-	call := &cretov1.StreamEvidenceRequest{Tenant: req.Tenant[:]}
+	call := &cretov1.StreamEvidenceRequest{Tenant: req.Tenant[:], WithCosts: req.WithCosts}
 	if req.Book != nil {
 		call.Book = string(req.Book.Canonical())
 	}

@@ -80,7 +80,7 @@ func proveDraft(ctx context.Context, env *cmdenv.Env, cl *creto.Client, inv *inv
 	}
 	bar := env.Progress("collecting evidence", "events")
 	problems, err := invoicing.FetchEvidence(ctx, cl, invoicing.EvidenceRequest{
-		Tenant: tenant, Invoices: []*invoice.Invoice{inv}, Book: req.Book, Progress: bar.Set,
+		Tenant: tenant, Invoices: []*invoice.Invoice{inv}, Book: req.Book, WithCosts: true, Progress: bar.Set,
 		Write: func(_ int, data []byte) error {
 			_, err := file.Write(data)
 			return err

@@ -252,6 +252,7 @@ func printRun(env *cmdenv.Env, outcomes []*invoicerun.Outcome) error {
 func newInvoiceDownloadCmd(env *cmdenv.Env) *cobra.Command {
 	var dir, book string
 	var fonts []string
+	var withCosts bool
 	c := &cobra.Command{
 		Use: "download NUMBER|FILE", Short: "Write an issued invoice's document, PDF and evidence",
 		Long: `Write the three files of an issued invoice to --out. Pass the invoice's file if the cluster does not
@@ -278,7 +279,7 @@ store its document, and --book if it does not store the price book.`,
 				}
 			}
 			return env.CallUnbounded(c.Context(), func(ctx context.Context, cl *creto.Client) error {
-				cfg.Conn = cl
+				cfg.Conn, cfg.WithCosts = cl, withCosts
 				o, err := invoicerun.Download(ctx, cfg, number, inv)
 				if endStage(); err != nil {
 					return invoiceError(err)
@@ -292,6 +293,7 @@ store its document, and --book if it does not store the price book.`,
 	}
 	c.Flags().StringVar(&dir, "out", ".", "directory for the files")
 	c.Flags().StringVar(&book, "book", "", "price book file (default: the stored book)")
+	c.Flags().BoolVar(&withCosts, "with-costs", false, "keep your costs in the billed events, so that the evidence proves those events")
 	addFontFlag(c, &fonts)
 	return c
 }
