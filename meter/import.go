@@ -1,19 +1,23 @@
 package meter
 
 import (
+	"bytes"
 	"encoding/binary"
 	"maps"
 	"slices"
+	"strconv"
 
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/nhi"
 )
 
 // The tables of imported usage. Their rows outlive pruned leaves, so an event is never imported
 // twice and a query can tell that events are missing.
 const (
-	TableImportKey   ledger.Table = 0x80 // key of the event → leaf index
+	TableImportKey   ledger.Table = 0x80 // key of the event → leaf index; leaf index → that of a live event that repeats it
 	TableImportTime  ledger.Table = 0x81 // quantity ‖ 0 ‖ event time ‖ leaf index; also under the empty quantity
 	TableImportUsage ledger.Table = 0x82 // as TableUsage, by the hour of the event time
 )
@@ -66,5 +70,49 @@ func ScanImports(v ledger.View, quantity string, from, to int64, fn func(index u
 	v.Scan(TableImportTime, prefix, importKey(quantity, from, 0), false, func(key, _ []byte) bool {
 		tail := key[len(prefix):]
 		return readTime(tail) < to && fn(binary.BigEndian.Uint64(tail[8:]))
+	})
+}
+
+// LookupImport returns the leaf that imported the event with a key.
+func LookupImport(v ledger.View, key nhi.Digest) (index uint64, ok bool) {
+	return readImportIndex(v, key[:])
+}
+
+// RepeatOf returns the last live event that repeats the import at an index.
+func RepeatOf(v ledger.View, imported uint64) (index uint64, ok bool) {
+	return readImportIndex(v, binary.BigEndian.AppendUint64(nil, imported))
+}
+
+func readImportIndex(v ledger.View, key []byte) (uint64, bool) {
+	row, ok := v.Get(TableImportKey, key)
+	if !ok {
+		return 0, false
+	}
+	return binary.BigEndian.Uint64(row[1:]), true
+}
+
+func mayRepeat(ev *ledger.Event) bool {
+	return ev.Gateway != nil && bytes.Contains(ev.Body, []byte(kind.DimImported))
+}
+
+// noteRepeat appends the row for RepeatOf, if a node has given an event kind.DimImported.
+func noteRepeat(writes []ledger.Write, v ledger.View, ev *ledger.Event) []ledger.Write {
+	if !mayRepeat(ev) || v.Active() < level.ImportedRepeats {
+		return writes
+	}
+	var marker string
+	if b, err := kind.DecodeExternalUsageBody(ev.Body); err == nil && ev.Kind == kind.ExternalUsage {
+		marker = b.Dims[kind.DimImported]
+	} else if b, err := kind.DecodeUsageBody(ev.Body); err == nil {
+		if i := slices.IndexFunc(b.Dims, func(d kind.Dim) bool { return d.Name == kind.DimImported }); i >= 0 {
+			marker = b.Dims[i].Value
+		}
+	}
+	imported, err := strconv.ParseUint(marker, 10, 64)
+	if err != nil {
+		return writes
+	}
+	return append(writes, ledger.Write{
+		Table: TableImportKey, Key: binary.BigEndian.AppendUint64(nil, imported), Value: binary.BigEndian.AppendUint64([]byte{rowVersion}, v.NextIndex()),
 	})
 }

@@ -18,8 +18,8 @@ func (m *Meter) Tally(v ledger.View, name string) ledger.Tally {
 }
 
 // tally charges a run of usage events to counters that it loads once. It leaves to Decide what needs
-// more rows than plain counters and cells: leases, rates, rolling windows, credits, shares, notices and
-// a cell's first use of a meter.
+// more rows than plain counters and cells: leases, rates, rolling windows, credits, shares, notices,
+// repeats of imports and a cell's first use of a meter.
 type tally struct {
 	m *Meter
 	v ledger.View
@@ -43,7 +43,7 @@ func (*tally) Holds(t ledger.Table) bool { return t == TableCounter || t == Tabl
 
 func (t *tally) Decide(ev *ledger.Event, at ledger.Stamp) (d ledger.Decision, ok bool) {
 	b, err := kind.ReadUsageBody(ev.Body)
-	if err != nil || b.Lease != 0 || t.c == nil && !t.open(ev, at, b.Happened) {
+	if err != nil || b.Lease != 0 || mayRepeat(ev) || t.c == nil && !t.open(ev, at, b.Happened) {
 		return d, false
 	}
 	c := t.c

@@ -12,3 +12,8 @@ func (r *Rule) Imported(index uint64, b *kind.ImportBody) (Sample, bool) {
 	counts := r.TakesImports() && (has || r.Quantity == "") && r.Read(&s, b.Dims)
 	return s, counts
 }
+
+// HasImported reports whether the meter's level already has a live event, through its import.
+func (r *Rule) HasImported(dims map[string]string) bool {
+	return r.Recurring && dims[kind.DimImported] != ""
+}

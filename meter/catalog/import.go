@@ -60,6 +60,11 @@ func (w *measuring) readImports(ctx context.Context) (whole bool, err error) {
 		if _, void := back[index]; void || w.q.ExcludeImported && index >= w.end {
 			return nil
 		}
+		if live, ok := meter.RepeatOf(w.v, index); ok && !w.rule.Recurring {
+			if _, void := back[live]; !void {
+				return nil
+			}
+		}
 		e, err := event(index)
 		if errors.Is(err, ledger.ErrPruned) {
 			whole = false

@@ -9,6 +9,11 @@ import (
 // ImportUsage is the kind of events that bring usage history from another system.
 const ImportUsage = "usage.import"
 
+// DimImported is the dimension that a node adds to a live event that was imported before. Its value is
+// the index of the import. The live event is billed, and takes the import's place in meter queries.
+// Only a recurring meter keeps the import instead, because invoices have billed its level since then.
+const DimImported = "creto.imported"
+
 // ImportBody is the body of `usage.import`: one past event of the account that the event is for.
 // It is signed by the tenant's authority or under a link that names `usage.import` on the root
 // account.

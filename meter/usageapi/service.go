@@ -51,6 +51,10 @@ func (s *Service) Record(ctx context.Context, req *cretov1.RecordRequest) (*cret
 	if err != nil {
 		return nil, err
 	}
+	imports, err := s.importsOf(ctx, tenant)
+	if err != nil {
+		return nil, err
+	}
 	var payloads [][]byte
 	var addenda [][]nhi.Addendum // by payload
 	var places []int             // of payloads in the request
@@ -67,7 +71,7 @@ func (s *Service) Record(ctx context.Context, req *cretov1.RecordRequest) (*cret
 			err = meters.convert(u)
 		}
 		if err == nil {
-			p, a, err = s.Event(token, tenant, u, splitter)
+			p, a, err = s.event(token, tenant, u, splitter, imports)
 		}
 		if failed, ok := errors.AsType[readError](err); ok {
 			return nil, failed.error
@@ -114,6 +118,10 @@ func (s *Service) withCustomerAccount(ctx context.Context, tenant nhi.ID, token 
 // Event is what a token's agent would sign, had it a key at hand. Its id and intent depend on what the caller sent and on nothing
 // that is this node's or that the tenant has declared, so a retry is the same event at any node and time.
 func (s *Service) Event(t *registry.Token, tenant nhi.ID, u *cretov1.Usage, splitter *dimension.Splitter) ([]byte, []nhi.Addendum, error) {
+	return s.event(t, tenant, u, splitter, nil)
+}
+
+func (s *Service) event(t *registry.Token, tenant nhi.ID, u *cretov1.Usage, splitter *dimension.Splitter, imports importView) ([]byte, []nhi.Addendum, error) {
 	e := &nhi.Event{V: 1, LedgerID: s.LedgerID, Tenant: tenant, Agent: t.Agent, Link: t.Link, ClientTime: u.GetTimeNs(), Gateway: &nhi.Gateway{Token: t.ID}}
 	if e.ClientTime == 0 {
 		e.ClientTime = s.Now()
@@ -145,7 +153,11 @@ func (s *Service) Event(t *registry.Token, tenant nhi.ID, u *cretov1.Usage, spli
 	if err != nil {
 		return nil, nil, readError{err}
 	}
-	if undeclared != nil {
+	marker, err := imports.marker(e, u, logged)
+	if err != nil {
+		return nil, nil, readError{err}
+	}
+	if logged = append(logged, marker...); undeclared != nil || marker != nil {
 		if e.Body, err = encode(logged); err != nil {
 			return nil, nil, err
 		}
@@ -168,7 +180,7 @@ func (s *Service) Event(t *registry.Token, tenant nhi.ID, u *cretov1.Usage, spli
 	return payload, kept, err
 }
 
-// readError means that the declarations could not be read, which is not the event's fault.
+// readError means that the tenant's state could not be read, which is not the event's fault.
 type readError struct{ error }
 
 // encoder returns the body of an event with some dimensions.

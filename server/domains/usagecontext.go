@@ -73,6 +73,9 @@ func (u *usageValues) addDim(name, value string) {
 		u.marker = value
 		return
 	}
+	if name == meterkind.DimImported {
+		return
+	}
 	key, _ := authz.ContextKey(name) // the request's validation rejects an unusable key
 	if _, taken := u.dims[key]; taken {
 		key = "" // two names with one encoding must not hide each other from a policy
