@@ -62,11 +62,14 @@ func activateBook(v ledger.View, ev *ledger.Event) ledger.Decision {
 	case row.ID != b.ID || row.Currency != b.Currency || row.Effective != b.Effective:
 		return meter.Refuse(verify.OutcomeConflict, "the price book was proposed with another id, currency or beginning: propose it anew")
 	}
+	d := decideKind(v, b.ID)
+	if !d.Outcome.Accepted() {
+		return d
+	}
 	next, index := *row, v.NextIndex()
 	next.ActivatedBy, next.Activated = ev.Agent, index
-	return ledger.Decision{Writes: []ledger.Write{
-		books.Put(b.SHA256[:], index, &next), rows.Put(TableForce, forceKey(b.ID, b.Effective, index), &b.SHA256),
-	}}
+	d.Writes = append(d.Writes, books.Put(b.SHA256[:], index, &next), rows.Put(TableForce, forceKey(b.ID, b.Effective, index), &b.SHA256))
+	return d
 }
 
 // onePersonPrefix starts the canonical text of a book whose approval is price.OnePerson.

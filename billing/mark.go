@@ -42,6 +42,36 @@ func markOf(v ledger.View, id string) mark {
 // IsSalesBook reports whether the book with an ID has selling prices, which draw on no budget.
 func IsSalesBook(v ledger.View, id string) bool { return markOf(v, id).Sales }
 
+// hasKind reports whether a book was given a kind, or got the default for a tenant's first book. Only
+// a book from before level.BookKinds can be in force without one.
+func hasKind(v ledger.View, id string) bool {
+	_, ok := v.Get(tableBookText, markKey(id))
+	return ok
+}
+
+// decideKind decides about the kind of a book whose first version is approved. A tenant's first book
+// has costs by default, and every other one needs a mark.
+func decideKind(v ledger.View, id string) ledger.Decision {
+	if v.Active() < level.BookKinds || lastActivated(v, id) != (nhi.Digest{}) {
+		return ledger.Decision{}
+	}
+	first := true
+	v.Scan(TableForce, nil, nil, false, func(_, _ []byte) bool {
+		first = false
+		return false
+	})
+	switch {
+	case !markOf(v, id).ProposedBy.IsZero():
+		return meter.Refuse(verify.OutcomeConflict, "the price book's kind is only proposed: approve it with the prices, by `creto price approve`")
+	case hasKind(v, id):
+		return ledger.Decision{}
+	case !first:
+		return meter.Refuse(verify.OutcomeConflict,
+			"the price book has no kind, and the tenant has another book: publish it with `kind: costs` or `kind: sales`, which sends book.mark")
+	}
+	return ledger.Decision{Writes: []ledger.Write{rows.Put(tableBookText, markKey(id), &mark{})}}
+}
+
 // MarkProposal is a change of a book's mark that waits for a second person.
 type MarkProposal struct {
 	Sales      bool // the mark after approval
@@ -75,9 +105,9 @@ func markBook(v ledger.View, ev *ledger.Event) ledger.Decision {
 	}
 	m := markOf(v, b.ID)
 	switch {
-	case m.Sales == b.Sales && m.ProposedBy.IsZero():
+	case m.Sales == b.Sales && m.ProposedBy.IsZero() && (m.Sales || v.Active() < level.BookKinds):
 		return meter.Refuse(verify.OutcomeExists, "the price book already has this mark")
-	case m.Sales == b.Sales, alone: // the first rejects a proposal
+	case m.Sales == b.Sales, alone: // the first states that it has costs, or rejects a proposal
 		m = mark{Sales: b.Sales}
 	case m.ProposedBy.IsZero():
 		m.ProposedBy = ev.Agent

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/ledgertest"
 	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/kind"
@@ -42,4 +43,33 @@ func TestMarkNeedsTwoPeople(t *testing.T) {
 	wantSales(true)
 	w.ok(w.ada, kind.BookMark, costs)
 	wantSales(false)
+}
+
+func TestSecondBookNeedsItsKind(t *testing.T) {
+	w := newWorldAt(t, level.BookKinds)
+	start := ledgertest.Start
+	w.activate(book("first", "first", start))
+	for _, id := range []string{"costs", "sales"} {
+		b := book(id, id, start)
+		mark := kind.MarkBody{SHA256: b.SHA256, ID: id, Sales: id == "sales"}
+		w.ok(w.ada, kind.BookPropose, b)
+		w.refused(verify.OutcomeConflict, w.ben, kind.BookActivate, b)
+		if w.ok(w.ada, kind.BookMark, mark); mark.Sales {
+			w.refused(verify.OutcomeConflict, w.ben, kind.BookActivate, b)
+			w.ok(w.ben, kind.BookMark, mark)
+		}
+		w.ok(w.ben, kind.BookActivate, b)
+		w.activate(book(id+" again", id, start)) // a later version keeps the kind
+	}
+	w.WithView(w.Tenant, func(v ledger.View) {
+		for _, term := range BooksInForce(v, 0, Forever) {
+			if term.NoKind || term.Sales != (term.ID == "sales") {
+				t.Errorf("book %s: got %+v", term.ID, term)
+			}
+		}
+	})
+
+	old := newWorldAt(t, level.BookKinds-1)
+	old.activate(book("first", "first", start))
+	old.activate(book("second", "second", start))
 }

@@ -2,6 +2,7 @@ package billing
 
 import (
 	"encoding/binary"
+	"slices"
 
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/rows"
@@ -16,6 +17,7 @@ type BookTerm struct {
 	From, Until  int64 // ns, half-open; Until is Forever if no version follows
 	Stored       bool  // the cluster has the book's text
 	Sales        bool  // see IsSalesBook
+	NoKind       bool  // nobody has stated its kind, and another book can have the tenant's costs
 }
 
 // BooksInForce returns the versions of price books that are in force at some time in [from, to),
@@ -54,6 +56,7 @@ func BooksInForceBefore(v ledger.View, from, to int64, end uint64) []BookTerm {
 			panic(&rows.CorruptError{Table: TableBook, Key: t.Hash[:]})
 		}
 		t.Currency, t.Stored, t.Sales = b.Currency, bookStored(v, t.Hash), IsSalesBook(v, t.ID)
+		t.NoKind = !hasKind(v, t.ID) && slices.ContainsFunc(all, func(o BookTerm) bool { return o.ID != t.ID && !IsSalesBook(v, o.ID) })
 		out = append(out, t)
 	}
 	return out

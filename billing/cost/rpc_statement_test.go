@@ -20,6 +20,7 @@ import (
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter"
 	"github.com/creto-systems/creto/meter/catalog"
+	"github.com/creto-systems/creto/meter/customer"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/price"
 	"github.com/creto-systems/creto/nhi"
@@ -38,11 +39,13 @@ type firm struct {
 	rollups           *Rollups
 }
 
-func newFirm(t *testing.T) *firm {
+func newFirm(t *testing.T) *firm { return newFirmAt(t, ledger.SupportedLevel) }
+
+func newFirmAt(t *testing.T, active uint32) *firm {
 	m := meter.New()
 	f := &firm{data: ledgertest.ID("data"), eng: ledgertest.ID("eng"), own: ledgertest.ID("own"), rollups: newTestRollups(t)}
 	f.Fixture = ledgertest.NewWith(t, ledgertest.Options{
-		Level: ledger.SupportedLevel, Kinds: slices.Concat(m.Kinds(), catalog.New().Kinds(), billing.New(m).Kinds(), calls.New(m).Kinds()),
+		Level: active, Kinds: slices.Concat(m.Kinds(), catalog.New().Kinds(), customer.New(m).Kinds(), billing.New(m).Kinds(), calls.New(m).Kinds()),
 		Config: func(c *ledger.Config) { c.Tree = func(v ledger.View) registry.Tree { return meter.Tree{View: v} } },
 	})
 	f.ada, f.bot, f.gateway = f.Register("ada", registry.Human), f.Register("bot", registry.Agent), f.Register("gateway", registry.Service)

@@ -11,6 +11,7 @@ import (
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/price"
+	"github.com/creto-systems/creto/nhi"
 )
 
 func (f *firm) parse(id, charges string) *price.Book {
@@ -22,15 +23,17 @@ func (f *firm) parse(id, charges string) *price.Book {
 	return book
 }
 
-// addBook approves a version of a book that holds from a time.
-func (f *firm) addBook(id string, from int64, charges string) {
+// addBook approves a version of a book of costs that holds from a time, and returns its hash.
+func (f *firm) addBook(id string, from int64, charges string) nhi.Digest {
 	f.T.Helper()
 	book := f.parse(id, charges)
 	book.Effective = time.Unix(0, from).UTC().Truncate(time.Second)
 	body := kind.BookBody{SHA256: book.Hash(), ID: id, Currency: "USD", Effective: book.Effective.UnixNano()}
 	f.do(kind.BookPropose, body)
 	f.do(kind.BookStore, kind.BookTextBody{SHA256: body.SHA256, Parts: 1, Text: book.Canonical()})
+	f.Submit(f.Event(f.Authority, kind.BookMark, kind.MarkBody{SHA256: body.SHA256, ID: id})) // refused below level.BookKinds
 	f.Accepted(f.Submit(f.Event(f.ada, kind.BookActivate, body))...)
+	return body.SHA256
 }
 
 // wantCharges checks a query's total and charges: from a scan, from rollups and from a cache.

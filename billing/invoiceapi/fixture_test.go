@@ -157,7 +157,10 @@ func (w *world) activate(text string) *price.Book {
 	if err := invoicing.StoreBook(w.T.Context(), submitter{w}, book); err != nil {
 		w.T.Fatal(err)
 	}
-	w.Accepted(w.Submit(w.Event(w.clerk, kind.BookActivate, body))...)
+	if r := w.Submit(w.Event(w.clerk, kind.BookActivate, body))[0]; !r.Outcome.Accepted() { // a second book needs its kind
+		w.do(kind.BookMark, kind.MarkBody{SHA256: body.SHA256, ID: body.ID})
+		w.Accepted(w.Submit(w.Event(w.clerk, kind.BookActivate, body))...)
+	}
 	return book
 }
 

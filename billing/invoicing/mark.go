@@ -8,6 +8,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/creto-systems/creto/internal/paging"
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/limits"
@@ -41,6 +42,7 @@ type BookKind struct {
 
 	versions []*cretov1.PriceBook
 	other    string // the ID of another book, if the tenant has one
+	marked   bool   // somebody has stated a kind
 }
 
 // Name returns the kind that the book has once all proposals are approved.
@@ -85,7 +87,7 @@ func ReadBookKind(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi
 			return nil, err
 		}
 		if mark.ID == id {
-			k.Proposed = mark.Sales != k.Sales
+			k.marked, k.Proposed = true, mark.Sales != k.Sales
 			break
 		}
 	}
@@ -98,11 +100,9 @@ func PlanMark(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID,
 	mark := &Mark{ID: book.ID, Sales: book.Kind == price.Sales, GatewayBook: gatewayBook}
 	k, err := ReadBookKind(ctx, conn, tenant, book.ID)
 	switch {
-	case limits.Denied(err) && book.Kind == price.Costs: // a key without a read token can publish
-		return nil, nil
 	case limits.Denied(err) && book.Kind == "":
 		return nil, NoKind(book.ID, "your credentials cannot read the tenant's other books")
-	case limits.Denied(err):
+	case limits.Denied(err): // a key without a read token can publish
 		return mark, nil
 	case err != nil:
 		return nil, err
@@ -111,10 +111,31 @@ func PlanMark(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID,
 	switch {
 	case book.Kind == "" && !inUse && k.other != "":
 		return nil, NoKind(book.ID, fmt.Sprintf("the tenant also has the book %q", k.other))
+	case book.Kind == price.Costs && !k.marked && k.other != "":
+		return mark.ifRecorded(ctx, conn, tenant)
 	case book.Kind == "" || book.Kind == k.Name():
 		return nil, nil
 	}
 	return mark, mark.check(ctx, conn, tenant, k.versions)
+}
+
+// ifRecorded returns a mark of costs, or nil if the cluster's level has no record of that kind.
+func (m *Mark) ifRecorded(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID) (*Mark, error) {
+	t, err := cretov1.NewIdentityServiceClient(conn).GetTenant(ctx, &cretov1.GetTenantRequest{Tenant: tenant[:]})
+	if err != nil || t.GetActiveLevel() < level.BookKinds {
+		return nil, err
+	}
+	return m, nil
+}
+
+// PlanCosts is PlanMark for a book that Creto supplies, whose prices are costs. It returns nil for a
+// book that has a kind.
+func PlanCosts(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID, id string) (*Mark, error) {
+	k, err := ReadBookKind(ctx, conn, tenant, id)
+	if err != nil || k.marked || k.other == "" {
+		return nil, err
+	}
+	return (&Mark{ID: id}).ifRecorded(ctx, conn, tenant)
 }
 
 // NoKind reports that a price book must state its kind, and why.

@@ -87,7 +87,10 @@ func (s *shop) publish(id, currency, charges string) int64 {
 	body := kind.BookBody{SHA256: book.Hash(), ID: id, Currency: currency, Effective: book.Effective.UnixNano()}
 	s.admin(kind.BookPropose, body)
 	s.admin(kind.BookStore, kind.BookTextBody{SHA256: body.SHA256, Parts: 1, Text: book.Canonical()})
-	s.Accepted(s.Submit(s.Event(s.ada, kind.BookActivate, body))...)
+	if r := s.Submit(s.Event(s.ada, kind.BookActivate, body))[0]; !r.Outcome.Accepted() { // a second book needs its kind
+		s.admin(kind.BookMark, kind.MarkBody{SHA256: body.SHA256, ID: id})
+		s.Accepted(s.Submit(s.Event(s.ada, kind.BookActivate, body))...)
+	}
 	return body.Effective
 }
 

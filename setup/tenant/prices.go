@@ -137,8 +137,15 @@ func (t *pricePlanner) publishPrices(ctx context.Context, item *planItem, book *
 		return err
 	}
 	item.cluster = hex.EncodeToString(body.SHA256[:])
+	mark, err := invoicing.PlanCosts(ctx, t.conn, t.id, book.ID)
+	if err != nil {
+		return err
+	}
 	if _, err = invoicing.SignBook(ctx, t.authority, kind.BookPropose, body); err == nil {
 		err = invoicing.StoreBook(ctx, t.authority, book)
+	}
+	if err == nil && mark != nil {
+		err = mark.Send(ctx, t.authority, body.SHA256)
 	}
 	if err == nil && approve {
 		_, err = invoicing.SignBook(ctx, t.authority, kind.BookActivate, body)

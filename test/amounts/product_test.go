@@ -215,7 +215,10 @@ func (p *product) approve(text string) *price.Book {
 	body := must(invoicing.BookBody(book))
 	p.do(kind.BookPropose, body)
 	p.do(kind.BookStore, kind.BookTextBody{SHA256: body.SHA256, Parts: 1, Text: book.Canonical()})
-	p.accepted(p.Submit(p.Event(p.ada, kind.BookActivate, body))[0])
+	if r := p.Submit(p.Event(p.ada, kind.BookActivate, body))[0]; !r.Outcome.Accepted() { // a second book needs its kind
+		p.do(kind.BookMark, kind.MarkBody{SHA256: body.SHA256, ID: body.ID})
+		p.accepted(p.Submit(p.Event(p.ada, kind.BookActivate, body))[0])
+	}
 	return book
 }
 

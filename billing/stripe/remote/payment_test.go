@@ -62,6 +62,7 @@ func (s *shop) draft(total uint64, currency, card string) *sale {
 		s.books[currency] = nhi.Digest{byte(s.count)}
 		book := kind.BookBody{SHA256: s.books[currency], ID: strings.ToLower(currency), Currency: currency, Effective: 1}
 		s.ok(kind.BookPropose, book)
+		s.sign(kind.BookMark, kind.MarkBody{SHA256: book.SHA256, ID: book.ID}) // refused below level.BookKinds
 		s.Accepted(s.sign(kind.BookActivate, book))
 	}
 	s.ok(kind.Account, kind.AccountBody{ID: id, Type: "org"})
@@ -333,6 +334,48 @@ func TestPaymentAmounts(t *testing.T) {
 	refund := w.draft(500, "EUR", fake.CardVisa)
 	refund.body.Refund = true
 	w.refused(refund.issue().request(), verify.OutcomeClosed, "nothing is due")
+	w.wantProblems()
+}
+
+// following issues the customer's invoice for the next period.
+func (s *sale) following(total uint64) *sale {
+	s.T.Helper()
+	next := *s
+	next.body.From, next.body.To, next.body.Total, next.body.Refund = s.body.To, s.body.To+1000, total, false
+	return next.issue()
+}
+
+func TestPaymentChargesWhatCreditLeaves(t *testing.T) {
+	w := newShop(t)
+	negative := func(total uint64) *sale {
+		s := w.draft(total, "EUR", fake.CardVisa)
+		s.body.Refund = true
+		return s.issue()
+	}
+
+	// Credit pays for a whole invoice and a part of the next, once.
+	covered := negative(1500).following(1000)
+	w.refused(covered.request(), verify.OutcomeClosed, "nothing is due")
+	partial := covered.following(2380).collect()
+	partial.want("paid succeeded", 1880)
+	partial.following(700).collect().want("paid succeeded", 1880, 700)
+
+	// A credit note reduces what is due, and then returns credit.
+	noted := negative(500).following(2380)
+	noted.credit(380)
+	noted.collect().want("paid succeeded", 1500)
+	noted = negative(500).following(2380)
+	noted.credit(2000)
+	w.refused(noted.request(), verify.OutcomeClosed, "nothing is due")
+	noted.following(1000).collect().want("paid succeeded", 880)
+
+	// A void invoice returns its credit, and credit that was paid out is gone.
+	void := negative(500).following(2380)
+	void.move(kind.InvoiceVoid)
+	void.issue().collect().want("paid succeeded", 1880)
+	paidOut := negative(500)
+	paidOut.move(kind.InvoicePay)
+	paidOut.following(2380).collect().want("paid succeeded", 2380)
 	w.wantProblems()
 }
 
