@@ -37,6 +37,7 @@ type Books struct {
 	size  int
 	clock uint64
 	pairs map[[2]nhi.Digest][]price.Model // see listedLater
+	sold  billing.SoldBooks
 
 	terms [64]atomic.Pointer[cachedTerms] // by the tenant's slot
 }
@@ -57,7 +58,7 @@ func (c *Books) termsFrom(v ledger.View, now int64) []billing.BookTerm {
 	slot := &c.terms[tenant.Slot%uint32(len(c.terms))]
 	t := slot.Load()
 	if t == nil || t.ledger != v.LedgerID() || t.tenant != tenant.ID || t.leaves != v.NextIndex() || t.from > now {
-		t = &cachedTerms{v.LedgerID(), tenant.ID, v.NextIndex(), now, billing.BooksInForce(v, now, billing.Forever)}
+		t = &cachedTerms{v.LedgerID(), tenant.ID, v.NextIndex(), now, c.deriveKinds(v, billing.BooksInForce(v, now, billing.Forever))}
 		slot.Store(t)
 	}
 	return t.list
@@ -140,7 +141,7 @@ func versionsInRange(v ledger.View, q Question, now int64) []billing.BookTerm {
 	for i := range terms {
 		terms[i].From, terms[i].Until = max(terms[i].From, q.From), min(terms[i].Until, q.To)
 	}
-	return terms
+	return q.Books.deriveKinds(v, terms)
 }
 
 // chooseVersions returns the versions of the books that price a query, by ID and then by time.
@@ -159,6 +160,8 @@ func chooseVersions(v ledger.View, q Question, now int64) ([]billing.BookTerm, e
 	}
 	for i, t := range terms {
 		switch first := terms[0]; {
+		case t.NoKind && q.BookID == "":
+			return nil, noKind(v, t.ID)
 		case i >= maxVersions && terms[i-maxVersions].ID == t.ID:
 			return nil, noBook("the time range spans more than %d versions of price book %q: narrow it", maxVersions, t.ID)
 		case t.Currency == first.Currency:
