@@ -193,10 +193,14 @@ func (s *service) GetInvoice(ctx context.Context, req *cretov1.GetInvoiceRequest
 
 func invoiceProto(number string, since uint64, i *Invoice) *cretov1.Invoice {
 	b := &i.Body
+	var uses []*cretov1.BookUse
+	for _, use := range BookUses(b) {
+		uses = append(uses, &cretov1.BookUse{Book: use.Book[:], FromNs: use.From, ToNs: use.To})
+	}
 	return &cretov1.Invoice{
 		Number: number, Sha256: b.SHA256[:], Customer: b.Customer[:], FromNs: b.From, ToNs: b.To, FirstIndex: b.First, EndIndex: b.End, Book: b.Book[:],
 		Currency: b.Currency, Total: b.Total, Credited: i.Credited, State: i.State.String(), Reason: i.Reason, IssuedIndex: i.Issued, IssuedNs: i.Time,
-		SinceIndex: since, Interim: b.Interim, Refund: b.Refund, Payment: paymentProto(i.Payment), CreditApplied: i.CreditApplied,
+		SinceIndex: since, Interim: b.Interim, Refund: b.Refund, Payment: paymentProto(i.Payment), CreditApplied: i.CreditApplied, Books: uses,
 	}
 }
 

@@ -238,6 +238,15 @@ func addModel(ctx context.Context, env *cmdenv.Env, w *signing.Actor, o *addMode
 		if o.replace && inForce && effective.Before(book.Effective) && !repeated {
 			return correctPrices(ctx, env, w, o, base, effective, now)
 		}
+		if o.replace && inForce && next != book && !effective.Before(modelprice.MonthStart(now)) {
+			listed, err := listBooks(ctx, w)
+			if err == nil {
+				err = checkNotInvoiced(ctx, env, w, listed, book.ID, effective)
+			}
+			if err != nil {
+				return err
+			}
+		}
 	}
 	if next == book {
 		env.Infof("nothing was changed: price book %q already has these prices for %s", book.ID, strings.Join(o.names, ", "))

@@ -96,7 +96,8 @@ func listBooks(ctx context.Context, w *signing.Actor) ([]*cretov1.PriceBook, err
 func checkNotInvoiced(ctx context.Context, env *cmdenv.Env, w *signing.Actor, listed []*cretov1.PriceBook, id string, from time.Time) error {
 	tenant := w.Tenant()
 	req := &cretov1.ListInvoicesRequest{Tenant: tenant[:], PageSize: 1000}
-	var last *cretov1.Invoice
+	var number string
+	until := from.UnixNano()
 	for inv, err := range paging.Items(ctx, cretov1.NewBillingServiceClient(w.Client).ListInvoices, req, (*cretov1.ListInvoicesResponse).GetInvoices) {
 		if status.Code(err) == codes.PermissionDenied {
 			env.Infof("warning: your roles do not permit reading invoices; any that was issued for this time keeps its prices")
@@ -104,15 +105,21 @@ func checkNotInvoiced(ctx context.Context, env *cmdenv.Env, w *signing.Actor, li
 		} else if err != nil {
 			return err
 		}
-		if inv.GetState() != "void" && inv.GetToNs() > max(from.UnixNano(), last.GetToNs()) &&
-			slices.ContainsFunc(listed, func(v *cretov1.PriceBook) bool { return v.GetId() == id && bytes.Equal(v.GetSha256(), inv.GetBook()) }) {
-			last = inv
+		uses := inv.GetBooks()
+		if len(uses) == 0 { // from a node of release 0.8
+			uses = []*cretov1.BookUse{{Book: inv.GetBook(), ToNs: inv.GetToNs()}}
+		}
+		for _, use := range uses {
+			if inv.GetState() != "void" && use.GetToNs() > until &&
+				slices.ContainsFunc(listed, func(v *cretov1.PriceBook) bool { return v.GetId() == id && bytes.Equal(v.GetSha256(), use.GetBook()) }) {
+				number, until = inv.GetNumber(), use.GetToNs()
+			}
 		}
 	}
-	if last == nil {
+	if number == "" {
 		return nil
 	}
-	end := time.Unix(0, last.GetToNs()).UTC().Format(time.RFC3339Nano)
-	return exit.LocalError(fmt.Errorf("invoice %s has billed usage until %s with price book %q, and an issued invoice never changes", last.GetNumber(), end, id),
+	end := time.Unix(0, until).UTC().Format(time.RFC3339Nano)
+	return exit.LocalError(fmt.Errorf("invoice %s has billed usage until %s with price book %q, and an issued invoice never changes", number, end, id),
 		"to correct only later usage, pass --effective "+end, "to correct the invoiced usage too, void its invoices first")
 }

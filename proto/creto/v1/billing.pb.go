@@ -752,6 +752,8 @@ type Invoice struct {
 	Payment *InvoicePayment `protobuf:"bytes,20,opt,name=payment,proto3" json:"payment,omitempty"`
 	// The part of the total that the customer's credit has paid. Credit comes from negative totals.
 	CreditApplied uint64 `protobuf:"varint,21,opt,name=credit_applied,json=creditApplied,proto3" json:"credit_applied,omitempty"`
+	// Each price book of the invoice's period, in time order. The last one is book.
+	Books         []*BookUse `protobuf:"bytes,22,rep,name=books,proto3" json:"books,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -933,6 +935,74 @@ func (x *Invoice) GetCreditApplied() uint64 {
 	return 0
 }
 
+func (x *Invoice) GetBooks() []*BookUse {
+	if x != nil {
+		return x.Books
+	}
+	return nil
+}
+
+// BookUse is a price book, with the time that it prices on an invoice.
+type BookUse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Book          []byte                 `protobuf:"bytes,1,opt,name=book,proto3" json:"book,omitempty"`
+	FromNs        int64                  `protobuf:"varint,2,opt,name=from_ns,json=fromNs,proto3" json:"from_ns,omitempty"`
+	ToNs          int64                  `protobuf:"varint,3,opt,name=to_ns,json=toNs,proto3" json:"to_ns,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BookUse) Reset() {
+	*x = BookUse{}
+	mi := &file_creto_v1_billing_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BookUse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BookUse) ProtoMessage() {}
+
+func (x *BookUse) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_billing_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BookUse.ProtoReflect.Descriptor instead.
+func (*BookUse) Descriptor() ([]byte, []int) {
+	return file_creto_v1_billing_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *BookUse) GetBook() []byte {
+	if x != nil {
+		return x.Book
+	}
+	return nil
+}
+
+func (x *BookUse) GetFromNs() int64 {
+	if x != nil {
+		return x.FromNs
+	}
+	return 0
+}
+
+func (x *BookUse) GetToNs() int64 {
+	if x != nil {
+		return x.ToNs
+	}
+	return 0
+}
+
 // InvoicePayment is the collection of an invoice through Stripe.
 type InvoicePayment struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -955,7 +1025,7 @@ type InvoicePayment struct {
 
 func (x *InvoicePayment) Reset() {
 	*x = InvoicePayment{}
-	mi := &file_creto_v1_billing_proto_msgTypes[11]
+	mi := &file_creto_v1_billing_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -967,7 +1037,7 @@ func (x *InvoicePayment) String() string {
 func (*InvoicePayment) ProtoMessage() {}
 
 func (x *InvoicePayment) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_billing_proto_msgTypes[11]
+	mi := &file_creto_v1_billing_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -980,7 +1050,7 @@ func (x *InvoicePayment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InvoicePayment.ProtoReflect.Descriptor instead.
 func (*InvoicePayment) Descriptor() ([]byte, []int) {
-	return file_creto_v1_billing_proto_rawDescGZIP(), []int{11}
+	return file_creto_v1_billing_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *InvoicePayment) GetStatus() string {
@@ -1045,7 +1115,7 @@ type CreditNote struct {
 
 func (x *CreditNote) Reset() {
 	*x = CreditNote{}
-	mi := &file_creto_v1_billing_proto_msgTypes[12]
+	mi := &file_creto_v1_billing_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1057,7 +1127,7 @@ func (x *CreditNote) String() string {
 func (*CreditNote) ProtoMessage() {}
 
 func (x *CreditNote) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_billing_proto_msgTypes[12]
+	mi := &file_creto_v1_billing_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1070,7 +1140,7 @@ func (x *CreditNote) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreditNote.ProtoReflect.Descriptor instead.
 func (*CreditNote) Descriptor() ([]byte, []int) {
-	return file_creto_v1_billing_proto_rawDescGZIP(), []int{12}
+	return file_creto_v1_billing_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *CreditNote) GetNumber() string {
@@ -1120,7 +1190,7 @@ type ListPayersRequest struct {
 
 func (x *ListPayersRequest) Reset() {
 	*x = ListPayersRequest{}
-	mi := &file_creto_v1_billing_proto_msgTypes[13]
+	mi := &file_creto_v1_billing_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1132,7 +1202,7 @@ func (x *ListPayersRequest) String() string {
 func (*ListPayersRequest) ProtoMessage() {}
 
 func (x *ListPayersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_billing_proto_msgTypes[13]
+	mi := &file_creto_v1_billing_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1145,7 +1215,7 @@ func (x *ListPayersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListPayersRequest.ProtoReflect.Descriptor instead.
 func (*ListPayersRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_billing_proto_rawDescGZIP(), []int{13}
+	return file_creto_v1_billing_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ListPayersRequest) GetTenant() []byte {
@@ -1183,7 +1253,7 @@ type UsageSource struct {
 
 func (x *UsageSource) Reset() {
 	*x = UsageSource{}
-	mi := &file_creto_v1_billing_proto_msgTypes[14]
+	mi := &file_creto_v1_billing_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1195,7 +1265,7 @@ func (x *UsageSource) String() string {
 func (*UsageSource) ProtoMessage() {}
 
 func (x *UsageSource) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_billing_proto_msgTypes[14]
+	mi := &file_creto_v1_billing_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1208,7 +1278,7 @@ func (x *UsageSource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UsageSource.ProtoReflect.Descriptor instead.
 func (*UsageSource) Descriptor() ([]byte, []int) {
-	return file_creto_v1_billing_proto_rawDescGZIP(), []int{14}
+	return file_creto_v1_billing_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *UsageSource) GetAccount() []byte {
@@ -1250,7 +1320,7 @@ type ListPayersResponse struct {
 
 func (x *ListPayersResponse) Reset() {
 	*x = ListPayersResponse{}
-	mi := &file_creto_v1_billing_proto_msgTypes[15]
+	mi := &file_creto_v1_billing_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1262,7 +1332,7 @@ func (x *ListPayersResponse) String() string {
 func (*ListPayersResponse) ProtoMessage() {}
 
 func (x *ListPayersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_billing_proto_msgTypes[15]
+	mi := &file_creto_v1_billing_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1275,7 +1345,7 @@ func (x *ListPayersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListPayersResponse.ProtoReflect.Descriptor instead.
 func (*ListPayersResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_billing_proto_rawDescGZIP(), []int{15}
+	return file_creto_v1_billing_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ListPayersResponse) GetPayers() []*UsagePayer {
@@ -1310,7 +1380,7 @@ type UsagePayer struct {
 
 func (x *UsagePayer) Reset() {
 	*x = UsagePayer{}
-	mi := &file_creto_v1_billing_proto_msgTypes[16]
+	mi := &file_creto_v1_billing_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1322,7 +1392,7 @@ func (x *UsagePayer) String() string {
 func (*UsagePayer) ProtoMessage() {}
 
 func (x *UsagePayer) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_billing_proto_msgTypes[16]
+	mi := &file_creto_v1_billing_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1335,7 +1405,7 @@ func (x *UsagePayer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UsagePayer.ProtoReflect.Descriptor instead.
 func (*UsagePayer) Descriptor() ([]byte, []int) {
-	return file_creto_v1_billing_proto_rawDescGZIP(), []int{16}
+	return file_creto_v1_billing_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *UsagePayer) GetCustomer() []byte {
@@ -1385,7 +1455,7 @@ type ListFeesRequest struct {
 
 func (x *ListFeesRequest) Reset() {
 	*x = ListFeesRequest{}
-	mi := &file_creto_v1_billing_proto_msgTypes[17]
+	mi := &file_creto_v1_billing_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1397,7 +1467,7 @@ func (x *ListFeesRequest) String() string {
 func (*ListFeesRequest) ProtoMessage() {}
 
 func (x *ListFeesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_billing_proto_msgTypes[17]
+	mi := &file_creto_v1_billing_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1410,7 +1480,7 @@ func (x *ListFeesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListFeesRequest.ProtoReflect.Descriptor instead.
 func (*ListFeesRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_billing_proto_rawDescGZIP(), []int{17}
+	return file_creto_v1_billing_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ListFeesRequest) GetTenant() []byte {
@@ -1454,7 +1524,7 @@ type ListFeesResponse struct {
 
 func (x *ListFeesResponse) Reset() {
 	*x = ListFeesResponse{}
-	mi := &file_creto_v1_billing_proto_msgTypes[18]
+	mi := &file_creto_v1_billing_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1466,7 +1536,7 @@ func (x *ListFeesResponse) String() string {
 func (*ListFeesResponse) ProtoMessage() {}
 
 func (x *ListFeesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_billing_proto_msgTypes[18]
+	mi := &file_creto_v1_billing_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1479,7 +1549,7 @@ func (x *ListFeesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListFeesResponse.ProtoReflect.Descriptor instead.
 func (*ListFeesResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_billing_proto_rawDescGZIP(), []int{18}
+	return file_creto_v1_billing_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ListFeesResponse) GetFees() []*DueFee {
@@ -1529,7 +1599,7 @@ type DueFee struct {
 
 func (x *DueFee) Reset() {
 	*x = DueFee{}
-	mi := &file_creto_v1_billing_proto_msgTypes[19]
+	mi := &file_creto_v1_billing_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1541,7 +1611,7 @@ func (x *DueFee) String() string {
 func (*DueFee) ProtoMessage() {}
 
 func (x *DueFee) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_billing_proto_msgTypes[19]
+	mi := &file_creto_v1_billing_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1554,7 +1624,7 @@ func (x *DueFee) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DueFee.ProtoReflect.Descriptor instead.
 func (*DueFee) Descriptor() ([]byte, []int) {
-	return file_creto_v1_billing_proto_rawDescGZIP(), []int{19}
+	return file_creto_v1_billing_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *DueFee) GetPlan() string {
@@ -1628,7 +1698,7 @@ type ListFundsRequest struct {
 
 func (x *ListFundsRequest) Reset() {
 	*x = ListFundsRequest{}
-	mi := &file_creto_v1_billing_proto_msgTypes[20]
+	mi := &file_creto_v1_billing_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1640,7 +1710,7 @@ func (x *ListFundsRequest) String() string {
 func (*ListFundsRequest) ProtoMessage() {}
 
 func (x *ListFundsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_billing_proto_msgTypes[20]
+	mi := &file_creto_v1_billing_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1653,7 +1723,7 @@ func (x *ListFundsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListFundsRequest.ProtoReflect.Descriptor instead.
 func (*ListFundsRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_billing_proto_rawDescGZIP(), []int{20}
+	return file_creto_v1_billing_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ListFundsRequest) GetTenant() []byte {
@@ -1703,7 +1773,7 @@ type OpenFunds struct {
 
 func (x *OpenFunds) Reset() {
 	*x = OpenFunds{}
-	mi := &file_creto_v1_billing_proto_msgTypes[21]
+	mi := &file_creto_v1_billing_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1715,7 +1785,7 @@ func (x *OpenFunds) String() string {
 func (*OpenFunds) ProtoMessage() {}
 
 func (x *OpenFunds) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_billing_proto_msgTypes[21]
+	mi := &file_creto_v1_billing_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1728,7 +1798,7 @@ func (x *OpenFunds) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenFunds.ProtoReflect.Descriptor instead.
 func (*OpenFunds) Descriptor() ([]byte, []int) {
-	return file_creto_v1_billing_proto_rawDescGZIP(), []int{21}
+	return file_creto_v1_billing_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *OpenFunds) GetToNs() int64 {
@@ -1757,7 +1827,7 @@ type ListFundsResponse struct {
 
 func (x *ListFundsResponse) Reset() {
 	*x = ListFundsResponse{}
-	mi := &file_creto_v1_billing_proto_msgTypes[22]
+	mi := &file_creto_v1_billing_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1769,7 +1839,7 @@ func (x *ListFundsResponse) String() string {
 func (*ListFundsResponse) ProtoMessage() {}
 
 func (x *ListFundsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_billing_proto_msgTypes[22]
+	mi := &file_creto_v1_billing_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1782,7 +1852,7 @@ func (x *ListFundsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListFundsResponse.ProtoReflect.Descriptor instead.
 func (*ListFundsResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_billing_proto_rawDescGZIP(), []int{22}
+	return file_creto_v1_billing_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ListFundsResponse) GetFunds() []*Fund {
@@ -1818,7 +1888,7 @@ type GetFundRequest struct {
 
 func (x *GetFundRequest) Reset() {
 	*x = GetFundRequest{}
-	mi := &file_creto_v1_billing_proto_msgTypes[23]
+	mi := &file_creto_v1_billing_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1830,7 +1900,7 @@ func (x *GetFundRequest) String() string {
 func (*GetFundRequest) ProtoMessage() {}
 
 func (x *GetFundRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_billing_proto_msgTypes[23]
+	mi := &file_creto_v1_billing_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1843,7 +1913,7 @@ func (x *GetFundRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetFundRequest.ProtoReflect.Descriptor instead.
 func (*GetFundRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_billing_proto_rawDescGZIP(), []int{23}
+	return file_creto_v1_billing_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *GetFundRequest) GetTenant() []byte {
@@ -1879,7 +1949,7 @@ type GetFundResponse struct {
 
 func (x *GetFundResponse) Reset() {
 	*x = GetFundResponse{}
-	mi := &file_creto_v1_billing_proto_msgTypes[24]
+	mi := &file_creto_v1_billing_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1891,7 +1961,7 @@ func (x *GetFundResponse) String() string {
 func (*GetFundResponse) ProtoMessage() {}
 
 func (x *GetFundResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_billing_proto_msgTypes[24]
+	mi := &file_creto_v1_billing_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1904,7 +1974,7 @@ func (x *GetFundResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetFundResponse.ProtoReflect.Descriptor instead.
 func (*GetFundResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_billing_proto_rawDescGZIP(), []int{24}
+	return file_creto_v1_billing_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *GetFundResponse) GetFund() *Fund {
@@ -1982,7 +2052,7 @@ type Fund struct {
 
 func (x *Fund) Reset() {
 	*x = Fund{}
-	mi := &file_creto_v1_billing_proto_msgTypes[25]
+	mi := &file_creto_v1_billing_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1994,7 +2064,7 @@ func (x *Fund) String() string {
 func (*Fund) ProtoMessage() {}
 
 func (x *Fund) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_billing_proto_msgTypes[25]
+	mi := &file_creto_v1_billing_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2007,7 +2077,7 @@ func (x *Fund) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fund.ProtoReflect.Descriptor instead.
 func (*Fund) Descriptor() ([]byte, []int) {
-	return file_creto_v1_billing_proto_rawDescGZIP(), []int{25}
+	return file_creto_v1_billing_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Fund) GetId() []byte {
@@ -2226,7 +2296,7 @@ type OverageTier struct {
 
 func (x *OverageTier) Reset() {
 	*x = OverageTier{}
-	mi := &file_creto_v1_billing_proto_msgTypes[26]
+	mi := &file_creto_v1_billing_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2238,7 +2308,7 @@ func (x *OverageTier) String() string {
 func (*OverageTier) ProtoMessage() {}
 
 func (x *OverageTier) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_billing_proto_msgTypes[26]
+	mi := &file_creto_v1_billing_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2251,7 +2321,7 @@ func (x *OverageTier) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OverageTier.ProtoReflect.Descriptor instead.
 func (*OverageTier) Descriptor() ([]byte, []int) {
-	return file_creto_v1_billing_proto_rawDescGZIP(), []int{26}
+	return file_creto_v1_billing_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *OverageTier) GetUpTo() uint64 {
@@ -2284,7 +2354,7 @@ type FundEntry struct {
 
 func (x *FundEntry) Reset() {
 	*x = FundEntry{}
-	mi := &file_creto_v1_billing_proto_msgTypes[27]
+	mi := &file_creto_v1_billing_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2296,7 +2366,7 @@ func (x *FundEntry) String() string {
 func (*FundEntry) ProtoMessage() {}
 
 func (x *FundEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_billing_proto_msgTypes[27]
+	mi := &file_creto_v1_billing_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2309,7 +2379,7 @@ func (x *FundEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FundEntry.ProtoReflect.Descriptor instead.
 func (*FundEntry) Descriptor() ([]byte, []int) {
-	return file_creto_v1_billing_proto_rawDescGZIP(), []int{27}
+	return file_creto_v1_billing_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *FundEntry) GetIndex() uint64 {
@@ -2407,7 +2477,7 @@ const file_creto_v1_billing_proto_rawDesc = "" +
 	"\atime_ns\x18\x02 \x01(\x03R\x06timeNs\"i\n" +
 	"\x12GetInvoiceResponse\x12+\n" +
 	"\ainvoice\x18\x01 \x01(\v2\x11.creto.v1.InvoiceR\ainvoice\x12&\n" +
-	"\x04read\x18\x02 \x01(\v2\x12.creto.v1.ReadInfoR\x04read\"\xf8\x04\n" +
+	"\x04read\x18\x02 \x01(\v2\x12.creto.v1.ReadInfoR\x04read\"\xa1\x05\n" +
 	"\aInvoice\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\tR\x06number\x12\x16\n" +
 	"\x06sha256\x18\x02 \x01(\fR\x06sha256\x12\x1a\n" +
@@ -2432,7 +2502,12 @@ const file_creto_v1_billing_proto_rawDesc = "" +
 	"\ainterim\x18\x12 \x01(\bR\ainterim\x12\x16\n" +
 	"\x06refund\x18\x13 \x01(\bR\x06refund\x122\n" +
 	"\apayment\x18\x14 \x01(\v2\x18.creto.v1.InvoicePaymentR\apayment\x12%\n" +
-	"\x0ecredit_applied\x18\x15 \x01(\x04R\rcreditApplied\"\xd7\x01\n" +
+	"\x0ecredit_applied\x18\x15 \x01(\x04R\rcreditApplied\x12'\n" +
+	"\x05books\x18\x16 \x03(\v2\x11.creto.v1.BookUseR\x05books\"K\n" +
+	"\aBookUse\x12\x12\n" +
+	"\x04book\x18\x01 \x01(\fR\x04book\x12\x17\n" +
+	"\afrom_ns\x18\x02 \x01(\x03R\x06fromNs\x12\x13\n" +
+	"\x05to_ns\x18\x03 \x01(\x03R\x04toNs\"\xd7\x01\n" +
 	"\x0eInvoicePayment\x12\x16\n" +
 	"\x06status\x18\x01 \x01(\tR\x06status\x12%\n" +
 	"\x0epayment_intent\x18\x02 \x01(\tR\rpaymentIntent\x12\x16\n" +
@@ -2583,7 +2658,7 @@ func file_creto_v1_billing_proto_rawDescGZIP() []byte {
 	return file_creto_v1_billing_proto_rawDescData
 }
 
-var file_creto_v1_billing_proto_msgTypes = make([]protoimpl.MessageInfo, 28)
+var file_creto_v1_billing_proto_msgTypes = make([]protoimpl.MessageInfo, 29)
 var file_creto_v1_billing_proto_goTypes = []any{
 	(*ListBooksRequest)(nil),     // 0: creto.v1.ListBooksRequest
 	(*ListBooksResponse)(nil),    // 1: creto.v1.ListBooksResponse
@@ -2596,72 +2671,74 @@ var file_creto_v1_billing_proto_goTypes = []any{
 	(*BilledMoment)(nil),         // 8: creto.v1.BilledMoment
 	(*GetInvoiceResponse)(nil),   // 9: creto.v1.GetInvoiceResponse
 	(*Invoice)(nil),              // 10: creto.v1.Invoice
-	(*InvoicePayment)(nil),       // 11: creto.v1.InvoicePayment
-	(*CreditNote)(nil),           // 12: creto.v1.CreditNote
-	(*ListPayersRequest)(nil),    // 13: creto.v1.ListPayersRequest
-	(*UsageSource)(nil),          // 14: creto.v1.UsageSource
-	(*ListPayersResponse)(nil),   // 15: creto.v1.ListPayersResponse
-	(*UsagePayer)(nil),           // 16: creto.v1.UsagePayer
-	(*ListFeesRequest)(nil),      // 17: creto.v1.ListFeesRequest
-	(*ListFeesResponse)(nil),     // 18: creto.v1.ListFeesResponse
-	(*DueFee)(nil),               // 19: creto.v1.DueFee
-	(*ListFundsRequest)(nil),     // 20: creto.v1.ListFundsRequest
-	(*OpenFunds)(nil),            // 21: creto.v1.OpenFunds
-	(*ListFundsResponse)(nil),    // 22: creto.v1.ListFundsResponse
-	(*GetFundRequest)(nil),       // 23: creto.v1.GetFundRequest
-	(*GetFundResponse)(nil),      // 24: creto.v1.GetFundResponse
-	(*Fund)(nil),                 // 25: creto.v1.Fund
-	(*OverageTier)(nil),          // 26: creto.v1.OverageTier
-	(*FundEntry)(nil),            // 27: creto.v1.FundEntry
-	(*ReadInfo)(nil),             // 28: creto.v1.ReadInfo
-	(*Quantity)(nil),             // 29: creto.v1.Quantity
+	(*BookUse)(nil),              // 11: creto.v1.BookUse
+	(*InvoicePayment)(nil),       // 12: creto.v1.InvoicePayment
+	(*CreditNote)(nil),           // 13: creto.v1.CreditNote
+	(*ListPayersRequest)(nil),    // 14: creto.v1.ListPayersRequest
+	(*UsageSource)(nil),          // 15: creto.v1.UsageSource
+	(*ListPayersResponse)(nil),   // 16: creto.v1.ListPayersResponse
+	(*UsagePayer)(nil),           // 17: creto.v1.UsagePayer
+	(*ListFeesRequest)(nil),      // 18: creto.v1.ListFeesRequest
+	(*ListFeesResponse)(nil),     // 19: creto.v1.ListFeesResponse
+	(*DueFee)(nil),               // 20: creto.v1.DueFee
+	(*ListFundsRequest)(nil),     // 21: creto.v1.ListFundsRequest
+	(*OpenFunds)(nil),            // 22: creto.v1.OpenFunds
+	(*ListFundsResponse)(nil),    // 23: creto.v1.ListFundsResponse
+	(*GetFundRequest)(nil),       // 24: creto.v1.GetFundRequest
+	(*GetFundResponse)(nil),      // 25: creto.v1.GetFundResponse
+	(*Fund)(nil),                 // 26: creto.v1.Fund
+	(*OverageTier)(nil),          // 27: creto.v1.OverageTier
+	(*FundEntry)(nil),            // 28: creto.v1.FundEntry
+	(*ReadInfo)(nil),             // 29: creto.v1.ReadInfo
+	(*Quantity)(nil),             // 30: creto.v1.Quantity
 }
 var file_creto_v1_billing_proto_depIdxs = []int32{
 	4,  // 0: creto.v1.ListBooksResponse.books:type_name -> creto.v1.PriceBook
-	28, // 1: creto.v1.ListBooksResponse.read:type_name -> creto.v1.ReadInfo
+	29, // 1: creto.v1.ListBooksResponse.read:type_name -> creto.v1.ReadInfo
 	4,  // 2: creto.v1.GetBookResponse.book:type_name -> creto.v1.PriceBook
-	28, // 3: creto.v1.GetBookResponse.read:type_name -> creto.v1.ReadInfo
+	29, // 3: creto.v1.GetBookResponse.read:type_name -> creto.v1.ReadInfo
 	10, // 4: creto.v1.ListInvoicesResponse.invoices:type_name -> creto.v1.Invoice
-	28, // 5: creto.v1.ListInvoicesResponse.read:type_name -> creto.v1.ReadInfo
+	29, // 5: creto.v1.ListInvoicesResponse.read:type_name -> creto.v1.ReadInfo
 	8,  // 6: creto.v1.GetInvoiceRequest.billed:type_name -> creto.v1.BilledMoment
 	10, // 7: creto.v1.GetInvoiceResponse.invoice:type_name -> creto.v1.Invoice
-	28, // 8: creto.v1.GetInvoiceResponse.read:type_name -> creto.v1.ReadInfo
-	12, // 9: creto.v1.Invoice.credit_notes:type_name -> creto.v1.CreditNote
-	11, // 10: creto.v1.Invoice.payment:type_name -> creto.v1.InvoicePayment
-	14, // 11: creto.v1.ListPayersRequest.sources:type_name -> creto.v1.UsageSource
-	16, // 12: creto.v1.ListPayersResponse.payers:type_name -> creto.v1.UsagePayer
-	28, // 13: creto.v1.ListPayersResponse.read:type_name -> creto.v1.ReadInfo
-	19, // 14: creto.v1.ListFeesResponse.fees:type_name -> creto.v1.DueFee
-	29, // 15: creto.v1.ListFeesResponse.included:type_name -> creto.v1.Quantity
-	28, // 16: creto.v1.ListFeesResponse.read:type_name -> creto.v1.ReadInfo
-	21, // 17: creto.v1.ListFundsRequest.open:type_name -> creto.v1.OpenFunds
-	25, // 18: creto.v1.ListFundsResponse.funds:type_name -> creto.v1.Fund
-	28, // 19: creto.v1.ListFundsResponse.read:type_name -> creto.v1.ReadInfo
-	25, // 20: creto.v1.GetFundResponse.fund:type_name -> creto.v1.Fund
-	27, // 21: creto.v1.GetFundResponse.history:type_name -> creto.v1.FundEntry
-	28, // 22: creto.v1.GetFundResponse.read:type_name -> creto.v1.ReadInfo
-	26, // 23: creto.v1.Fund.overage:type_name -> creto.v1.OverageTier
-	0,  // 24: creto.v1.BillingService.ListBooks:input_type -> creto.v1.ListBooksRequest
-	2,  // 25: creto.v1.BillingService.GetBook:input_type -> creto.v1.GetBookRequest
-	5,  // 26: creto.v1.BillingService.ListInvoices:input_type -> creto.v1.ListInvoicesRequest
-	7,  // 27: creto.v1.BillingService.GetInvoice:input_type -> creto.v1.GetInvoiceRequest
-	13, // 28: creto.v1.BillingService.ListPayers:input_type -> creto.v1.ListPayersRequest
-	17, // 29: creto.v1.BillingService.ListFees:input_type -> creto.v1.ListFeesRequest
-	20, // 30: creto.v1.BillingService.ListFunds:input_type -> creto.v1.ListFundsRequest
-	23, // 31: creto.v1.BillingService.GetFund:input_type -> creto.v1.GetFundRequest
-	1,  // 32: creto.v1.BillingService.ListBooks:output_type -> creto.v1.ListBooksResponse
-	3,  // 33: creto.v1.BillingService.GetBook:output_type -> creto.v1.GetBookResponse
-	6,  // 34: creto.v1.BillingService.ListInvoices:output_type -> creto.v1.ListInvoicesResponse
-	9,  // 35: creto.v1.BillingService.GetInvoice:output_type -> creto.v1.GetInvoiceResponse
-	15, // 36: creto.v1.BillingService.ListPayers:output_type -> creto.v1.ListPayersResponse
-	18, // 37: creto.v1.BillingService.ListFees:output_type -> creto.v1.ListFeesResponse
-	22, // 38: creto.v1.BillingService.ListFunds:output_type -> creto.v1.ListFundsResponse
-	24, // 39: creto.v1.BillingService.GetFund:output_type -> creto.v1.GetFundResponse
-	32, // [32:40] is the sub-list for method output_type
-	24, // [24:32] is the sub-list for method input_type
-	24, // [24:24] is the sub-list for extension type_name
-	24, // [24:24] is the sub-list for extension extendee
-	0,  // [0:24] is the sub-list for field type_name
+	29, // 8: creto.v1.GetInvoiceResponse.read:type_name -> creto.v1.ReadInfo
+	13, // 9: creto.v1.Invoice.credit_notes:type_name -> creto.v1.CreditNote
+	12, // 10: creto.v1.Invoice.payment:type_name -> creto.v1.InvoicePayment
+	11, // 11: creto.v1.Invoice.books:type_name -> creto.v1.BookUse
+	15, // 12: creto.v1.ListPayersRequest.sources:type_name -> creto.v1.UsageSource
+	17, // 13: creto.v1.ListPayersResponse.payers:type_name -> creto.v1.UsagePayer
+	29, // 14: creto.v1.ListPayersResponse.read:type_name -> creto.v1.ReadInfo
+	20, // 15: creto.v1.ListFeesResponse.fees:type_name -> creto.v1.DueFee
+	30, // 16: creto.v1.ListFeesResponse.included:type_name -> creto.v1.Quantity
+	29, // 17: creto.v1.ListFeesResponse.read:type_name -> creto.v1.ReadInfo
+	22, // 18: creto.v1.ListFundsRequest.open:type_name -> creto.v1.OpenFunds
+	26, // 19: creto.v1.ListFundsResponse.funds:type_name -> creto.v1.Fund
+	29, // 20: creto.v1.ListFundsResponse.read:type_name -> creto.v1.ReadInfo
+	26, // 21: creto.v1.GetFundResponse.fund:type_name -> creto.v1.Fund
+	28, // 22: creto.v1.GetFundResponse.history:type_name -> creto.v1.FundEntry
+	29, // 23: creto.v1.GetFundResponse.read:type_name -> creto.v1.ReadInfo
+	27, // 24: creto.v1.Fund.overage:type_name -> creto.v1.OverageTier
+	0,  // 25: creto.v1.BillingService.ListBooks:input_type -> creto.v1.ListBooksRequest
+	2,  // 26: creto.v1.BillingService.GetBook:input_type -> creto.v1.GetBookRequest
+	5,  // 27: creto.v1.BillingService.ListInvoices:input_type -> creto.v1.ListInvoicesRequest
+	7,  // 28: creto.v1.BillingService.GetInvoice:input_type -> creto.v1.GetInvoiceRequest
+	14, // 29: creto.v1.BillingService.ListPayers:input_type -> creto.v1.ListPayersRequest
+	18, // 30: creto.v1.BillingService.ListFees:input_type -> creto.v1.ListFeesRequest
+	21, // 31: creto.v1.BillingService.ListFunds:input_type -> creto.v1.ListFundsRequest
+	24, // 32: creto.v1.BillingService.GetFund:input_type -> creto.v1.GetFundRequest
+	1,  // 33: creto.v1.BillingService.ListBooks:output_type -> creto.v1.ListBooksResponse
+	3,  // 34: creto.v1.BillingService.GetBook:output_type -> creto.v1.GetBookResponse
+	6,  // 35: creto.v1.BillingService.ListInvoices:output_type -> creto.v1.ListInvoicesResponse
+	9,  // 36: creto.v1.BillingService.GetInvoice:output_type -> creto.v1.GetInvoiceResponse
+	16, // 37: creto.v1.BillingService.ListPayers:output_type -> creto.v1.ListPayersResponse
+	19, // 38: creto.v1.BillingService.ListFees:output_type -> creto.v1.ListFeesResponse
+	23, // 39: creto.v1.BillingService.ListFunds:output_type -> creto.v1.ListFundsResponse
+	25, // 40: creto.v1.BillingService.GetFund:output_type -> creto.v1.GetFundResponse
+	33, // [33:41] is the sub-list for method output_type
+	25, // [25:33] is the sub-list for method input_type
+	25, // [25:25] is the sub-list for extension type_name
+	25, // [25:25] is the sub-list for extension extendee
+	0,  // [0:25] is the sub-list for field type_name
 }
 
 func init() { file_creto_v1_billing_proto_init() }
@@ -2676,15 +2753,15 @@ func file_creto_v1_billing_proto_init() {
 		(*GetInvoiceRequest_Number)(nil),
 		(*GetInvoiceRequest_Billed)(nil),
 	}
-	file_creto_v1_billing_proto_msgTypes[21].OneofWrappers = []any{}
-	file_creto_v1_billing_proto_msgTypes[23].OneofWrappers = []any{}
+	file_creto_v1_billing_proto_msgTypes[22].OneofWrappers = []any{}
+	file_creto_v1_billing_proto_msgTypes[24].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_creto_v1_billing_proto_rawDesc), len(file_creto_v1_billing_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   28,
+			NumMessages:   29,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
