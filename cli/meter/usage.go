@@ -97,7 +97,7 @@ in an erasable addendum, where prices and queries cannot use it.` + amountHelp,
 			if _, err := b.Encode(); err != nil {
 				return exit.UsageError(err)
 			}
-			when, err := usageTime(o.time)
+			when, err := parseUsageTime(o.time)
 			if err != nil {
 				return err
 			}
@@ -108,7 +108,7 @@ in an erasable addendum, where prices and queries cannot use it.` + amountHelp,
 				return externalUsage(c.Context(), env, &b, o.subscription, o.customer, when)
 			}
 			return signing.Act(c.Context(), env, signing.ByActor, func(ctx context.Context, w *signing.Actor) error {
-				r, err := w.UsageWith(ctx, b, orLedgerTime(ctx, w, when)...)
+				r, err := w.UsageWith(ctx, b, when.options(ctx, w)...)
 				if err != nil {
 					return err
 				}
@@ -133,31 +133,38 @@ in an erasable addendum, where prices and queries cannot use it.` + amountHelp,
 	return c
 }
 
-// usageTime parses --time. It refuses a date alone, whose midnight in UTC can be in another month for the customer.
-func usageTime(text string) ([]creto.EventOption, error) {
-	if text == "" {
-		return nil, nil
-	}
-	if ago, err := time.ParseDuration(text); err == nil && ago >= 0 {
-		return []creto.EventOption{creto.WithClientTime(time.Now().Add(-ago))}, nil
-	}
-	if _, err := time.Parse(time.RFC3339Nano, text); err != nil {
-		return nil, exit.UsageError(fmt.Errorf("--time %q is not a time with a zone", text), "use 2026-11-25T08:00:00Z, or a duration before now such as 90m")
-	}
-	at, err := cmdenv.ParseTime("--time", text, time.Now())
-	return []creto.EventOption{creto.WithClientTime(at)}, err
+// usageTime is the value of --time: a time, a duration before now, or neither.
+type usageTime struct {
+	at  time.Time
+	ago time.Duration
 }
 
-// orLedgerTime dates usage without --time by the ledger if that is ahead of this machine, as it is after
-// "creto dev clock advance". Otherwise invoices would count the usage in an earlier month.
-func orLedgerTime(ctx context.Context, w *signing.Actor, when []creto.EventOption) []creto.EventOption {
-	if len(when) > 0 {
-		return when
+// parseUsageTime refuses a date alone, whose midnight in UTC can be in another month for the customer.
+func parseUsageTime(text string) (usageTime, error) {
+	if ago, err := time.ParseDuration(text); text == "" || err == nil && ago >= 0 {
+		return usageTime{ago: ago}, nil
 	}
-	if now, err := evidence.LedgerTime(ctx, w.Client); err == nil && now.After(time.Now()) {
-		return []creto.EventOption{creto.WithClientTime(now)}
+	if _, err := time.Parse(time.RFC3339Nano, text); err != nil {
+		return usageTime{}, exit.UsageError(fmt.Errorf("--time %q is not a time with a zone", text), "use 2026-11-25T08:00:00Z, or a duration before now such as 90m")
 	}
-	return nil
+	at, err := cmdenv.ParseTime("--time", text, time.Now())
+	return usageTime{at: at}, err
+}
+
+// options dates an event. A duration counts back from the ledger's time if that is ahead of this
+// machine's, as it is after "creto dev clock advance".
+func (t usageTime) options(ctx context.Context, w *signing.Actor) []creto.EventOption {
+	if t.ago > 0 {
+		now := time.Now()
+		if ledgerTime, err := evidence.LedgerTime(ctx, w.Client); err == nil && ledgerTime.After(now) {
+			now = ledgerTime
+		}
+		t.at = now.Add(-t.ago)
+	}
+	if t.at.IsZero() {
+		return nil
+	}
+	return []creto.EventOption{creto.WithClientTime(t.at)}
 }
 
 // maxAnswer bounds a model's answer, in bytes.

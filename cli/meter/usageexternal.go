@@ -23,7 +23,7 @@ type chargedView struct {
 func (v chargedView) QuietID() string { return v.Index.String() }
 
 // externalUsage reports usage of somebody whom another system has named.
-func externalUsage(ctx context.Context, env *cmdenv.Env, u *kind.UsageBody, subscription, customer string, opts []creto.EventOption) error {
+func externalUsage(ctx context.Context, env *cmdenv.Env, u *kind.UsageBody, subscription, customer string, when usageTime) error {
 	return signing.Act(ctx, env, signing.ByActor, func(ctx context.Context, w *signing.Actor) error {
 		sort, text := kind.ExternalSubscription, subscription
 		if text == "" {
@@ -45,7 +45,7 @@ func externalUsage(ctx context.Context, env *cmdenv.Env, u *kind.UsageBody, subs
 			return exit.UsageError(err)
 		}
 		p := names.Personal{ExternalIDs: []string{text}}
-		r, err := w.Do(ctx, kind.ExternalUsage, body, append(slices.Concat(p.Addendum(), undeclared, orLedgerTime(ctx, w, opts)), creto.WithAccount(w.Tenant()))...)
+		r, err := w.Do(ctx, kind.ExternalUsage, body, append(slices.Concat(p.Addendum(), undeclared, when.options(ctx, w)), creto.WithAccount(w.Tenant()))...)
 		if err != nil {
 			return err
 		}

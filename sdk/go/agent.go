@@ -42,6 +42,7 @@ type AgentConfig struct {
 	// Unnumbered, if it is set, is asked before each event whether that gets the option [Unnumbered].
 	Unnumbered func() bool
 	// Random draws ids and nonces; nil = crypto/rand. Now is the clock of client times, which date usage on invoices; nil = time.Now.
+	// If Connect asks for the ledger ID of a test ledger, whose clock can be moved, nil leaves usage undated, so that it counts at that clock's time.
 	Random io.Reader
 	Now    func() time.Time
 }
@@ -52,6 +53,7 @@ type Agent struct {
 	instance [8]byte
 	seq      atomic.Uint64
 	declared dimension.Cache
+	undated  bool // usage has no client time unless an option sets one
 }
 
 // Connect returns the agent of a configuration, asking the cluster for what it leaves out.
@@ -59,6 +61,7 @@ func Connect(ctx context.Context, c AgentConfig) (*Agent, error) {
 	if c.Client == nil {
 		return nil, errors.New("connect: no client")
 	}
+	var testLedger bool
 	if c.LedgerID == (nhi.Digest{}) {
 		t, err := cretov1.NewIdentityServiceClient(c.Client).GetTenant(ctx, &cretov1.GetTenantRequest{Tenant: c.Tenant[:]})
 		if err != nil {
@@ -67,9 +70,13 @@ func Connect(ctx context.Context, c AgentConfig) (*Agent, error) {
 		if len(t.GetLedgerId()) != len(c.LedgerID) {
 			return nil, fmt.Errorf("connect: ledger id has %d bytes", len(t.GetLedgerId()))
 		}
-		c.LedgerID = nhi.Digest(t.GetLedgerId())
+		c.LedgerID, testLedger = nhi.Digest(t.GetLedgerId()), t.GetTest()
 	}
-	return NewAgent(c)
+	a, err := NewAgent(c)
+	if err == nil {
+		a.undated = testLedger && c.Now == nil
+	}
+	return a, err
 }
 
 // NewAgent returns the agent of a configuration that is complete, without asking anybody. Client may be nil for an agent
@@ -172,11 +179,16 @@ func UntilPublished() EventOption { return func(d *draft) { d.wait = cretov1.Hei
 // because an audit reports a gap in the numbers as a missing record.
 func Unnumbered() EventOption { return func(d *draft) { d.unnumbered = true } }
 
+func isUsage(name string) bool { return name == kind.Usage || name == kind.ExternalUsage }
+
 func (a *Agent) draft(kind string, body []byte, opts []EventOption) (*draft, error) {
 	d := &draft{random: a.c.Random, event: nhi.Event{
 		V: 1, LedgerID: a.c.LedgerID, Tenant: a.c.Tenant, Kind: kind, Agent: a.c.ID, Link: a.c.Link, Account: a.c.Account,
 		ClientTime: a.c.Now().UnixNano(), Body: body,
 	}}
+	if a.undated && isUsage(kind) {
+		d.event.ClientTime = 0
+	}
 	var drawn [32]byte
 	if _, err := io.ReadFull(a.c.Random, drawn[:]); err != nil {
 		return nil, fmt.Errorf("make %s event: draw id: %w", kind, err)

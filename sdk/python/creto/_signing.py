@@ -140,8 +140,11 @@ class Key:
 class EventEncoder:
     """Encodes the events of one agent."""
 
-    def __init__(self, ledger: bytes, key: Key, link: bytes, account: bytes) -> None:
+    def __init__(
+        self, ledger: bytes, key: Key, link: bytes, account: bytes, test_ledger: bool = False
+    ) -> None:
         self._ledger, self._key, self._link, self._account = ledger, key, link, account
+        self._test_ledger = test_ledger
         self._instance = os.urandom(8)
         self._sequence = itertools.count(1)
 
@@ -161,7 +164,8 @@ class EventEncoder:
             7: self._link,
             8: {1: self._instance, 2: next(self._sequence)},
             9: self._account,
-            10: time.time_ns(),
+            # A test ledger's clock can be moved, and usage without a time counts at that clock's.
+            10: 0 if self._test_ledger and kind == "usage" else time.time_ns(),
             11: os.urandom(16),
             12: body,
         }

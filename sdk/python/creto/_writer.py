@@ -177,7 +177,8 @@ class KeyWriter:
             tenant = yield from self._nodes.call("GET", self._tenant)
             ledger, link = base64.b64decode(tenant["ledger_id"]), bytes.fromhex(self._config.link)
             account = id_bytes("account", self._config.account)
-            self._encoder = signing.EventEncoder(ledger, self._key, link, account)
+            test = tenant.get("test", False)
+            self._encoder = signing.EventEncoder(ledger, self._key, link, account, test)
         addendum = self._key.dims_addendum(dims, key) if dims else None
         attached = addendum if dims and body[5] != dims else None
         payload = self._encoder.encode(kind, body, key, attached)

@@ -18,7 +18,7 @@ const TRUST_MS = 1000;
 export class SigningWriter implements Writer {
   readonly #instance = randomBytes(8);
   #sequence = 0n;
-  #ledgerId: Buffer | undefined;
+  #tenant: Fields | undefined;
   #declared = { until: 0, shapes: new Set<string>() };
 
   constructor(private readonly api: Transport, private readonly key: SigningKey, private readonly scope: Scope) {}
@@ -89,16 +89,17 @@ export class SigningWriter implements Writer {
   /** Signs once; the transport resends the same bytes. */
   async #submit(call: Call, kind: string, idempotencyKey: string, body: Body, dimensions?: Dimensions, omits = false): Promise<EventResult> {
     const addendum = omits ? dimensions?.addendum : undefined;
-    this.#ledgerId ??= (await this.api.request(call, this.api.path(""))).require("ledger_id").bytes("ledger_id");
+    this.#tenant ??= (await this.api.request(call, this.api.path(""))).require("ledger_id");
     const payload = encodeEvent(this.key, {
-      ledgerId: this.#ledgerId,
+      ledgerId: this.#tenant.bytes("ledger_id"),
       idempotencyKey,
       kind,
       link: Buffer.from(this.scope.linkId, "hex"),
       instance: this.#instance,
       sequence: ++this.#sequence,
       account: parseId(this.scope.account),
-      timeNs: BigInt(Date.now()) * NS_PER_MS,
+      // A test ledger's clock can be moved, and usage without a time counts at that clock's.
+      timeNs: kind === "usage" && this.#tenant.flag("test") ? 0n : BigInt(Date.now()) * NS_PER_MS,
       nonce: randomBytes(16),
       body,
       addendum,

@@ -162,3 +162,10 @@ test("model responses are priced, and a read token can query an account", async 
   }
   assert.ok((await new Client().cost()).unpricedMeters.includes("widgets"));
 });
+
+test("signed usage leaves its time to a test ledger", async () => {
+  const { index } = await new Client({ agent: (await createAgent()).name, sign: true }).record({ tokens: 1 });
+  const { payload } = await creto(["event", "get", String(index)]);
+  // In CBOR: key 10 with the time 0, and key 11 with a nonce of 16 bytes.
+  assert.ok(Buffer.from(payload, "base64").includes(Buffer.from("0a000b50", "hex")));
+});

@@ -1,4 +1,5 @@
 import asyncio
+import base64
 import json
 import pickle
 from concurrent.futures import ThreadPoolExecutor
@@ -6,6 +7,7 @@ from datetime import UTC, datetime, timedelta
 from decimal import Decimal, localcontext
 from types import SimpleNamespace
 
+import cbor2
 import pytest
 
 import creto
@@ -106,6 +108,13 @@ def test_signing_uses_the_agents_own_key(agent):
 
     assert signed_by_node(sign=False)
     assert not signed_by_node(sign=True)
+
+
+def test_signed_usage_leaves_its_time_to_a_test_ledger(agent):
+    with agent.client(sign=True) as client:
+        index = client.record({"tokens": 1}).index
+    event = json.loads(agent.cluster.run("event", "get", str(index), "-o", "json"))
+    assert cbor2.loads(base64.b64decode(event["payload"]))[10] == 0
 
 
 def test_responses_are_priced_without_sending_their_content(agent, proxy):
