@@ -178,6 +178,7 @@ func (s *inboxTenant) testPrices(t *testing.T) {
 	if body := s.wantMails(t, "admin: "+task); !strings.Contains(body, "/console/t/"+s.Tenant.String()+"/prices") {
 		t.Errorf("the mail has no link to the Prices page:\n%s", body)
 	}
+	by(s.clerk, meterkind.BookMark, &meterkind.MarkBody{SHA256: book.SHA256, ID: "print"})
 	by(s.admin, meterkind.BookActivate, book)
 	s.wantListed(t, task)
 

@@ -160,7 +160,7 @@ func chooseVersions(v ledger.View, q Question, now int64) ([]billing.BookTerm, e
 	}
 	for i, t := range terms {
 		switch first := terms[0]; {
-		case t.NoKind && q.BookID == "":
+		case t.NoKind && slices.ContainsFunc(terms, func(o billing.BookTerm) bool { return o.ID != t.ID && o.Currency == t.Currency }):
 			return nil, noKind(v, t.ID)
 		case i >= maxVersions && terms[i-maxVersions].ID == t.ID:
 			return nil, noBook("the time range spans more than %d versions of price book %q: narrow it", maxVersions, t.ID)

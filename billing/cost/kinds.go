@@ -12,8 +12,8 @@ import (
 
 // deriveKinds gives a kind to the books from before level.BookKinds that have none, and returns terms.
 // A book that prices model calls has costs, because gateways use it. Another one has selling prices if
-// a plan or an invoice names it. The rest keep NoKind: they draw on budgets, and reports refuse them.
-// c can be nil.
+// a plan or an invoice names it. The rest keep NoKind: they draw on budgets, and no report adds them
+// to another book. c can be nil.
 func (c *Books) deriveKinds(v ledger.View, terms []billing.BookTerm) []billing.BookTerm {
 	for i := range terms {
 		t := &terms[i]
