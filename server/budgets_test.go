@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/level"
 	meterkind "github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
@@ -31,10 +32,12 @@ type budgetHolder struct {
 	token       string
 }
 
-func newBudgetTest(t *testing.T) *budgetTest {
-	b := &budgetTest{cluster: startDev(t, DevConfig{Nodes: 1})}
+func newBudgetTest(t *testing.T) *budgetTest { return budgetTestOn(startDev(t, DevConfig{Nodes: 1})) }
+
+func budgetTestOn(c *cluster) *budgetTest {
+	b := &budgetTest{cluster: c}
 	b.client = &http.Client{Transport: new(http.Transport)}
-	t.Cleanup(b.client.CloseIdleConnections)
+	b.t.Cleanup(b.client.CloseIdleConnections)
 	b.url = b.Servers()[0].APIURL() + "/v1/tenants/-"
 	spend := []string{meterkind.Close, meterkind.Reserve, meterkind.Set, meterkind.Usage}
 	b.bot, b.other = b.holder(registry.Agent, nhi.ID{1}, spend), b.holder(registry.Agent, nhi.ID{2}, spend)
@@ -288,4 +291,49 @@ func TestScaledAmountsNeedTheirUnit(t *testing.T) {
 	b.want(b.bot.token, settle, `{"amount": "5"}`, 400)
 	b.want(b.bot.token, settle, `{"amount": "2.5"}`, 200, "spent=2.5s", "released=17.5s")
 	wantText(b.want(b.bot.token, settle, `{"amount": "3s"}`, 409)["detail"], "settled with 2.5s")
+}
+
+// The SDKs of 0.8 send the integers that the ledger stores: milliseconds of gpu_seconds, and billionths of a euro.
+func TestBareIntegersCountUntilFinalized(t *testing.T) {
+	lane.Integration(t)
+	old := &oldRelease{level.AmountUnits - 1}
+	b := budgetTestOn(startDev(t, old.config()))
+	old.upgrade(b.cluster)
+	b.url = b.Servers()[0].APIURL() + "/v1/tenants/-"
+	b.byAuthority(meterkind.Set, &meterkind.QuotaBody{Account: b.bot.account, Meter: "gpu_seconds", Period: meterkind.Total, Limit: 100_000, Mode: meterkind.Block})
+	record := func(id, meter, n string, status int) string {
+		t.Helper()
+		return b.want(b.bot.token, "POST /usage", `{"usage": [{"id": "`+id+`", "quantities": [{"meter": "`+meter+`", "n": "`+n+`"}]}]}`, status)["detail"]
+	}
+	reserve := func(amount string, status int, pairs ...string) map[string]string {
+		t.Helper()
+		return b.want(b.bot.token, "POST /reservations", `{"idempotency_key": "`+amount+`", "meter": "gpu_seconds", "amount": "`+amount+`"}`, status, pairs...)
+	}
+	settle := func(reservation map[string]string, amount string, status int, pairs ...string) string {
+		t.Helper()
+		return b.want(b.bot.token, "POST /reservations/"+reservation["reservation_id"]+"/settle", `{"amount": "`+amount+`"}`, status, pairs...)["detail"]
+	}
+
+	record("a", "gpu_seconds", "10000", 200)
+	record("b", "cost_eur", "1500000000", 200)
+	b.want(b.bot.token, "POST /reservations", `{"idempotency_key": "euro", "currency": "EUR", "amount": "1"}`, 403, "refusal.remaining=0.50")
+	settle(reserve("20000", 200, "amount=20000"), "2500", 200, "spent=2500", "released=17500")
+	reserve("90000", 403, "refusal.remaining=87500")
+	open := reserve("7500", 200)
+
+	if err := b.raiseLevel(t.Context(), level.AmountUnits); err != nil {
+		t.Fatal(err)
+	}
+	for want, got := range map[string]string{
+		"write 3000s, or 3s":            record("c", "gpu_seconds", "3000", 400),
+		"write 5EUR, or 0.000000005EUR": record("d", "cost_eur", "5", 400),
+		"write 4000s, or 4s":            reserve("4000", 400)["detail"],
+		"write 5000s, or 5s":            settle(open, "5000", 400),
+	} {
+		if !strings.Contains(got, "needs a unit") || !strings.Contains(got, want) {
+			t.Errorf("got %q, want a request for the unit with %q", got, want)
+		}
+	}
+	settle(open, "5s", 200, "spent=5s", "released=2.5s")
+	reserve("90s", 403, "refusal.remaining=82500")
 }
