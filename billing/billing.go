@@ -40,6 +40,7 @@ func (h Billing) Kinds() []ledger.Kind {
 	issue := delegable(kind.InvoiceIssue, eventbody.Check(kind.DecodeInvoiceBody))
 	issue.Tokens, issue.TokensSince, issue.About = true, level.InvoiceService, aboutInvoices
 	issue.LargeAddendum = documentDigest
+	issue.Bills = billable
 	return []ledger.Kind{
 		ask(kind.BookPropose, book), ask(kind.BookActivate, book), text, mark, issue,
 		delegable(kind.InvoicePay, move), delegable(kind.InvoiceDispute, move), delegable(kind.InvoiceVoid, move), delegable(kind.InvoiceCredit, eventbody.Check(kind.DecodeCreditNoteBody)),

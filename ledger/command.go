@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"unicode/utf8"
 
 	"github.com/creto-systems/creto/ledger/keyring"
 	"github.com/creto-systems/creto/ledger/level"
@@ -89,6 +90,7 @@ type Command struct {
 	Archive *ArchiveStep // archive: 5; its tenant is 4
 
 	Class   RetentionClass // prune: 5
+	Hold    *BillingHold   // prune: 6 and 7, from level 9 on; nil if no invoice can need any leaf
 	Job     uint64         // erase: 5, rewrap: 4, the index of the act
 	Next    []byte         // rewrap: 5, where the next step begins
 	Rewraps []Rewrap       // rewrap: 6
@@ -125,6 +127,9 @@ func (c *Command) Encode() ([]byte, error) {
 	switch c.Type {
 	case CommandPrune, CommandErase, CommandSecret, CommandArchive:
 		pairs += 2
+		if c.Type == CommandPrune && c.Hold != nil {
+			pairs += 2
+		}
 	case CommandRewrap:
 		pairs += 5
 	case CommandEvents:
@@ -181,6 +186,10 @@ func (c *Command) Encode() ([]byte, error) {
 		b = canon.AppendBytes(b, c.Tenant[:])
 		b = append(b, 5)
 		b = canon.AppendUint(b, uint64(c.Class))
+		if c.Hold != nil {
+			b = canon.AppendInt(append(b, 6), c.Hold.Since)
+			b = canon.AppendBytes(append(b, 7), []byte(c.Hold.Reason))
+		}
 	case CommandErase:
 		b = append(b, 4)
 		b = canon.AppendBytes(b, c.Tenant[:])
@@ -579,6 +588,15 @@ func DecodeCommand(b []byte) (*Command, error) {
 		r.key(5)
 		c.Class = RetentionClass(r.uint(uint64(RetainArguments)))
 		left -= 2
+		if r.err == nil && left > 0 {
+			r.key(6)
+			c.Hold = &BillingHold{Since: r.int()}
+			r.key(7)
+			if c.Hold.Reason = string(r.bytes(MaxHoldReason)); !utf8.ValidString(c.Hold.Reason) {
+				r.fail(errors.New("the reason of a hold is not UTF-8"))
+			}
+			left -= 2
+		}
 	case CommandErase:
 		r.key(4)
 		r.fixed(c.Tenant[:])

@@ -28,6 +28,7 @@ func commands() []*ledger.Command {
 		}},
 		{Type: ledger.CommandPrune, Time: 4, Tenant: nhi.ID{1}, Class: ledger.RetainActivity},
 		{Type: ledger.CommandPrune, Tenant: nhi.ID{1}, Class: ledger.RetainArguments},
+		{Type: ledger.CommandPrune, Tenant: nhi.ID{1}, Class: ledger.RetainUsage, Hold: &ledger.BillingHold{Since: 5, Reason: "no invoice"}},
 		{Type: ledger.CommandSecret, Tenant: nhi.ID{1}, Secret: keyring.SealedAddendum{Digest: nhi.Digest{1}, WrappedKey: []byte{2}, Ciphertext: []byte{3}}},
 		{Type: ledger.CommandErase, Tenant: nhi.ID{1}, Job: 1 << 40},
 		{Type: ledger.CommandRewrap, Time: 5, Job: 7, Next: []byte{}, Done: true},

@@ -58,7 +58,7 @@ type eviction struct {
 	last     *ArchivedSegment
 }
 
-// evict removes archived events, or their signatures, from the nodes. Permanent and open events stay.
+// evict removes archived events, or their signatures, from the nodes. Permanent, kept and open events stay.
 func (a *apply) evict(ts *tenantState, step *ArchiveStep) (ArchiveResult, error) {
 	scope, ok := scopeOf(ts.view, a.x, step)
 	if !ok {
@@ -72,7 +72,7 @@ func (a *apply) evict(ts *tenantState, step *ArchiveStep) (ArchiveResult, error)
 	start := row
 	row.Point = evictionStart(a.x, ts.Slot, scope.class)
 	e := &eviction{
-		pruning:  &pruning{apply: a, ts: ts, class: scope.class, cutoff: at.Time - int64(scope.days)*day, cites: make(map[nhi.Digest]*citation)},
+		pruning:  a.newPruning(ts, scope.class, at.Time-int64(scope.days)*day),
 		segments: make(map[uint64]*ArchivedSegment),
 	}
 	for _, class := range RetentionClasses() {
@@ -131,7 +131,7 @@ func (e *eviction) candidates(row *pruneRow, to uint64) (leaves []*verify.Leaf, 
 		switch {
 		case decodeErr != nil:
 			err = store.Corrupt("leaf %d of slot %d: %v", index, slot, decodeErr)
-		case ClassOf(leaf.Kind) == Permanent:
+		case ClassOf(leaf.Kind) == Permanent || e.keeps.match(e.x, leaf):
 		case e.isOpen(leaf):
 			if e.class == retainLocal { // which also takes the signatures that were skipped here
 				open = append(open, index)

@@ -246,6 +246,9 @@ type Kind struct {
 	// Open says whether a leaf of the kind still counts for something that is not closed, a lease or a request: such a leaf is not
 	// pruned before it is. It is a pure function of view, leaf and payload; nil = never.
 	Open func(v View, leaf *verify.Leaf, payload []byte) bool
+	// Keeps selects leaves of any kind that are neither pruned nor evicted. Bills selects those that
+	// wait for a BillingHold. Both are pure, may be or return nil, and are used from level.BillingHolds.
+	Keeps, Bills func(v View) LeafFilter
 	// About calls fn with the leaves of the kind that made or changed a subject, ascending from an index on, until it returns false: the
 	// subject's erasure examines them, whoever signed them. It is a pure function of the view; nil = there are none.
 	About func(v View, subject nhi.ID, from uint64, fn func(index uint64) (more bool))

@@ -118,6 +118,8 @@ type Log struct {
 	observers []*kindEntry // the kinds that have Observe
 	watchers  []*kindEntry // the kinds that have a Watcher
 
+	keeping, billing []func(View) LeafFilter // each Kind.Keeps and Kind.Bills
+
 	syncMu sync.Mutex // held by Sync, Durable and Close, before mu: a flush is not waited for while mu is held
 
 	mu      sync.Mutex // held by Apply and Close
@@ -277,6 +279,12 @@ func (l *Log) addKinds(kinds []Kind) error {
 		}
 		if k.Watcher != nil {
 			l.watchers = append(l.watchers, l.kinds[k.Name])
+		}
+		if k.Keeps != nil {
+			l.keeping = append(l.keeping, k.Keeps)
+		}
+		if k.Bills != nil {
+			l.billing = append(l.billing, k.Bills)
 		}
 		if k.Finished != nil {
 			l.finishing = append(l.finishing, l.kinds[k.Name])

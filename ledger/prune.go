@@ -38,12 +38,12 @@ func (a *apply) prune(c *Command) (PruneResult, error) {
 	if err != nil {
 		return PruneResult{}, err
 	}
-	return a.pruneStep(ts, c.Class)
+	return a.pruneStep(ts, c.Class, c.Hold)
 }
 
 // pruneStep prunes the next leaves of one class of a tenant's log that are older than the tenant keeps them. It stands in a
 // store batch of its own, because it reads rows back that other commands only write.
-func (a *apply) pruneStep(ts *tenantState, class RetentionClass) (PruneResult, error) {
+func (a *apply) pruneStep(ts *tenantState, class RetentionClass, hold *BillingHold) (PruneResult, error) {
 	v := ts.view
 	days, act, ok := keptDays(v, class)
 	if !ok || ts.Slot == SystemSlot {
@@ -63,10 +63,22 @@ func (a *apply) pruneStep(ts *tenantState, class RetentionClass) (PruneResult, e
 	if class == RetainArguments {
 		return a.expireAddenda(ts, &row, at.Time-int64(days)*day, act)
 	}
-	p := &pruning{apply: a, ts: ts, class: class, cutoff: at.Time - int64(days)*day, from: row.Point, cites: make(map[nhi.Digest]*citation)}
+	due := at.Time - int64(days)*day
+	p := a.newPruning(ts, class, due)
+	p.from = row.Point
+	p.obey(&row, hold, at.Time)
 	more, err := p.collect(&row)
 	if err != nil {
 		return PruneResult{}, err
+	}
+	behind := len(p.gone) // those that the point has passed
+	for _, g := range p.gone {
+		row.Whole = max(row.Whole, g.index+1)
+	}
+	if p.cutoff < due && !more && behind == 0 {
+		if more, err = p.collectAhead(&row, due); err != nil {
+			return PruneResult{}, err
+		}
 	}
 	for i := range p.gone {
 		if err := p.notifyPruned(p.gone[i].leaf); err != nil {
@@ -92,15 +104,22 @@ func (a *apply) pruneStep(ts *tenantState, class RetentionClass) (PruneResult, e
 		}
 		more = more || dropped
 	}
+	if p.cutoff < due { // the leader proposes no further step for an hour
+		more = more || behind > 0 || row.Open != 0
+	}
+	if row.Ahead != 0 && (behind > 0 || expired) {
+		row.Settled = max(row.Settled, p.cutoff)
+	}
 	pruned := uint64(len(p.gone)) + p.archived
 	row.Pruned += pruned
 	if pruned > 0 || expired {
-		row.Before, row.Leaf = max(row.Before, p.cutoff), ts.tree.Size()
-		for i := range p.gone {
-			row.Whole = max(row.Whole, p.gone[i].index+1)
+		to, before := row.Point, p.cutoff
+		if len(p.gone) > behind {
+			to, before = max(to, row.Ahead), due
 		}
+		row.Before, row.Leaf = max(row.Before, before), ts.tree.Size()
 		body := canon.MustMarshal(PrunedBody{
-			Class: class, From: p.from, To: row.Point, Pruned: pruned, Kept: p.kept, Before: p.cutoff, Policy: act,
+			Class: class, From: p.from, To: to, Pruned: pruned, Kept: p.kept, Before: before, Policy: act,
 		})
 		leaf := SystemLeaf{Kind: KindPruned, Body: body}
 		if err := a.systemLeaf(ts, &leaf, &verify.Cause{Kind: verify.CauseCommand}, nhi.ID{}); err != nil {
@@ -124,6 +143,7 @@ type pruning struct {
 	ts       *tenantState
 	class    RetentionClass
 	cutoff   int64
+	keeps    filters // of Kind.Keeps
 	from     uint64
 	kept     uint64
 	archived uint64 // evicted leaves whose parts expired
@@ -132,6 +152,10 @@ type pruning struct {
 	cites    map[nhi.Digest]*citation
 	lists    map[store.Posting][]uint64
 	roots    map[nhi.LinkID]nhi.ID
+}
+
+func (a *apply) newPruning(ts *tenantState, class RetentionClass, cutoff int64) *pruning {
+	return &pruning{apply: a, ts: ts, class: class, cutoff: cutoff, keeps: newFilters(ts.view, a.keeping), cites: make(map[nhi.Digest]*citation)}
 }
 
 // pruned is a leaf that goes.
@@ -173,6 +197,8 @@ func (p *pruning) collect(row *pruneRow) (more bool, err error) {
 		row.Point = index + 1
 		switch {
 		case ClassOf(leaf.Kind) != p.class:
+		case p.keeps.match(p.x, leaf):
+			p.kept++
 		case p.isOpen(leaf):
 			open = append(open, index)
 			p.kept++
@@ -207,7 +233,9 @@ func (p *pruning) reopen(row *pruneRow) error {
 		if leaf.Time >= p.cutoff || p.isOpen(leaf) {
 			continue
 		}
-		p.gone = append(p.gone, pruned{i, leaf})
+		if !p.keeps.match(p.x, leaf) {
+			p.gone = append(p.gone, pruned{i, leaf})
+		}
 		p.x.Del(store.RowKey(nil, store.TableRetention, p.ts.Slot, openKey(p.class, i)))
 	}
 	return nil

@@ -42,6 +42,10 @@ type Pruning struct {
 	Before int64  // ns: none of them was as young
 	Leaf   uint64 // last system.pruned, if Pruned is not 0
 	Open   int    // leaves below Point that wait for something to be closed; counted up to MaxPruneOpen
+
+	Ahead   uint64      // at least Point; the leaves below it that no invoice needs are gone
+	Hold    BillingHold // of the last step; zero if it had none
+	Stepped int64       // ns: time of that step
 }
 
 // Retention says what a tenant keeps, by class, and how far it is pruned. It includes RetainArguments
@@ -58,6 +62,10 @@ func (s *Snapshot) Retention(t Tenant) (out []Pruning, err error) {
 		p.Days, _, _ = keptDays(v, c)
 		if row, ok := getRow[pruneRow](v, store.TableRetention, classKey(c)); ok {
 			p.Point, p.Pruned, p.Before, p.Leaf = row.Point, row.Pruned, row.Before, row.Leaf
+			p.Ahead, p.Stepped = max(row.Ahead, row.Point), row.Stepped
+			if row.Hold != nil && p.Days > 0 {
+				p.Hold = *row.Hold
+			}
 			p.Open = len(openLeaves(s.rows, t.Slot, c, 0))
 		}
 		if c != RetainArguments || p.Days > 0 || p.Pruned > 0 {
@@ -124,7 +132,7 @@ func (s *Snapshot) WholeFrom(slot uint32) (since, leaf uint64, err error) {
 			return false
 		}
 		if row.Pruned > 0 {
-			since, leaf = max(since, row.Whole), max(leaf, row.Leaf)
+			since, leaf = max(since, row.Whole, row.WholeAhead), max(leaf, row.Leaf)
 		}
 		return true
 	})

@@ -159,13 +159,13 @@ type FloorRefusal struct {
 }
 
 // PrunedBody is the payload of a system.pruned leaf: the leaves of one class in [From, To) that were older than Before are gone,
-// but for those that are still open. What stays of them is their hashes.
+// but for those that are still open or that billing needs. What stays of them is their hashes.
 type PrunedBody struct {
 	Class  RetentionClass `cbor:"1,keyasint"`
 	From   uint64         `cbor:"2,keyasint"`
 	To     uint64         `cbor:"3,keyasint"`
 	Pruned uint64         `cbor:"4,keyasint"` // leaves
-	Kept   uint64         `cbor:"5,keyasint"` // leaves of the class that are still open and go later
+	Kept   uint64         `cbor:"5,keyasint"` // leaves of the class that the step has passed and kept
 	Before int64          `cbor:"6,keyasint"` // ns: no pruned leaf is as young
 	Policy uint64         `cbor:"7,keyasint"` // leaf of the retention that demands it
 }
@@ -271,7 +271,14 @@ type pruneRow struct {
 	Before int64  `cbor:"4,keyasint"` // ns: the highest cutoff at which anything was pruned
 	Leaf   uint64 `cbor:"5,keyasint"` // last system.pruned
 	Open   uint64 `cbor:"6,keyasint"` // where the next look at open leaves begins
-	Whole  uint64 `cbor:"7,keyasint"` // no leaf of the class at or after it is gone
+	Whole  uint64 `cbor:"7,keyasint"` // no leaf of the class at or after it is gone, except ahead of Point
+
+	// From level.BillingHolds on, leaves that no invoice needs are pruned ahead of a Point that waits.
+	Ahead      uint64       `cbor:"8,keyasint,omitempty"`  // how far that has come; 0 before the level's first step
+	WholeAhead uint64       `cbor:"9,keyasint,omitempty"`  // after the last leaf that it has pruned
+	Settled    int64        `cbor:"10,keyasint,omitempty"` // ns: Before, for the leaves below Point
+	Hold       *BillingHold `cbor:"11,keyasint,omitempty"` // of the last step
+	Stepped    int64        `cbor:"12,keyasint,omitempty"` // ns: time of that step
 }
 
 func holdKey(system bool, slot uint32, id nhi.ID) []byte {

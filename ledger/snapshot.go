@@ -25,6 +25,8 @@ type Snapshot struct {
 
 	segment atomic.Pointer[openSegment] // of the archive, read last
 	lost    *lostParts                  // nil without SkipLost; a map would make Snapshot incomparable
+
+	skipPruned bool
 }
 
 // Read opens a snapshot at the last applied command. The error is ErrNoLedger before genesis, and ErrClosed once the log is closed.
@@ -335,11 +337,22 @@ func (s *Snapshot) Leaf(slot uint32, index uint64) ([]byte, error) {
 func (s *Snapshot) Leaves(slot uint32, from, to uint64, fn func(index uint64, leaf []byte) error) (err error) {
 	defer store.Recover(&err)
 	defer store.BeginScan(dbOf(s.log), &s.log.scans, max(from, to)-from)()
+	var whole uint64
+	if s.skipPruned {
+		if whole, _, err = s.WholeFrom(slot); err != nil {
+			return err
+		}
+	}
 	next := from
 	fillGap := func(end uint64) error {
 		for ; next < end; next++ {
+			if s.skipPruned && next < whole {
+				if next = s.nextArchived(slot, next, min(end, whole)); next == end {
+					break
+				}
+			}
 			leaf, err := s.evictedLeaf(slot, next)
-			if s.skips(err) {
+			if s.skips(err) || s.skipPruned && errors.Is(err, ErrPruned) {
 				continue
 			}
 			if errors.Is(err, ErrNotFound) {

@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/creto-systems/creto/ledger"
@@ -17,19 +18,22 @@ const (
 // that are not under the current key-encryption key yet. Each command is one bounded step; between two of them events have their
 // turn, because steps are proposed one at a time.
 func (s *Server) retention(ctx context.Context) error {
-	warned := time.Time{}
+	warned, rounds := time.Time{}, make(billingHolds)
 	for {
 		worked := false
 		if s.raft.Leading() {
 			var err error
-			if worked, err = s.retain(ctx); err != nil && ctx.Err() == nil {
+			if worked, err = s.retain(ctx, rounds); err != nil && ctx.Err() == nil {
 				// Leadership moved, or a key cannot be reached: the next round, here or elsewhere, does it.
 				if now := time.Now(); now.Sub(warned) > retainWarn {
 					warned = now
 					s.log.WarnContext(ctx, "retention, erasure or key rotation waits", "err", err)
 				}
 				worked = false
+				clear(rounds)
 			}
+		} else {
+			clear(rounds)
 		}
 		if worked {
 			continue
@@ -45,12 +49,16 @@ func (s *Server) retention(ctx context.Context) error {
 }
 
 // retain proposes at most one step for each tenant and one of the rotation; worked says that there may be more.
-func (s *Server) retain(ctx context.Context) (worked bool, err error) {
+func (s *Server) retain(ctx context.Context, rounds billingHolds) (worked bool, err error) {
 	steps, err := s.retentionSteps()
 	if err != nil {
 		return false, err
 	}
-	for _, c := range steps {
+	for _, step := range steps {
+		c := step.Command
+		if step.days > 0 && !s.limit(ctx, rounds, c, step.days) {
+			continue
+		}
 		c.Time = s.now()
 		pctx, cancel := context.WithTimeout(ctx, proposeWait)
 		r, err := s.propose(pctx, c)
@@ -60,7 +68,11 @@ func (s *Server) retain(ctx context.Context) (worked bool, err error) {
 		}
 		switch r := r.(type) {
 		case ledger.PruneResult:
-			worked = worked || r.More
+			if worked = worked || r.More; r.Uncertain || r.Held != nil {
+				rounds.end(c, c.Time+int64(holdRetry))
+			} else if !r.More {
+				rounds.end(c, c.Time+int64(holdEvery))
+			}
 		case ledger.EraseResult:
 			worked = worked || r.Held == nil && !r.Done
 		case ledger.RewrapResult:
@@ -70,8 +82,14 @@ func (s *Server) retain(ctx context.Context) (worked bool, err error) {
 	return worked, nil
 }
 
+// retentionStep is a command, with the retention period if it prunes leaves.
+type retentionStep struct {
+	*ledger.Command
+	days uint64
+}
+
 // retentionSteps returns what is due now. The state is not held while it is proposed.
-func (s *Server) retentionSteps() (steps []*ledger.Command, err error) {
+func (s *Server) retentionSteps() (steps []retentionStep, err error) {
 	snap, err := s.ledger.Read()
 	if errors.Is(err, ledger.ErrNoLedger) {
 		return nil, nil
@@ -85,7 +103,7 @@ func (s *Server) retentionSteps() (steps []*ledger.Command, err error) {
 	if err != nil {
 		rotation = err // a key that cannot be reached holds up nothing else
 	} else if c != nil {
-		steps = append(steps, c)
+		steps = append(steps, retentionStep{Command: c})
 	}
 	for after := uint32(0); ; {
 		tenants, err := snap.Tenants(after, 256)
@@ -99,14 +117,22 @@ func (s *Server) retentionSteps() (steps []*ledger.Command, err error) {
 				return nil, err
 			}
 			for _, class := range classes {
-				steps = append(steps, &ledger.Command{Type: ledger.CommandPrune, Tenant: t.ID, Class: class})
+				step := retentionStep{Command: &ledger.Command{Type: ledger.CommandPrune, Tenant: t.ID, Class: class}}
+				if class != ledger.RetainArguments {
+					periods, err := snap.Retention(t)
+					if err != nil {
+						return nil, err
+					}
+					step.days = periods[slices.IndexFunc(periods, func(p ledger.Pruning) bool { return p.Class == class })].Days
+				}
+				steps = append(steps, step)
 			}
 			jobs, err := snap.EraseDue(t)
 			if err != nil {
 				return nil, err
 			}
 			for _, job := range jobs {
-				steps = append(steps, &ledger.Command{Type: ledger.CommandErase, Tenant: t.ID, Job: job})
+				steps = append(steps, retentionStep{Command: &ledger.Command{Type: ledger.CommandErase, Tenant: t.ID, Job: job}})
 			}
 		}
 	}

@@ -192,8 +192,10 @@ func (s *Server) surveyTenant(r *retained, snap *ledger.Snapshot, t ledger.Tenan
 	if err != nil {
 		return err
 	}
-	for _, c := range due {
-		r.class[c].due++
+	for _, c := range classes {
+		if slices.Contains(due, c.Class) && !waitsForBilling(c, s.now()) {
+			r.class[c.Class].due++
+		}
 	}
 	holds, err := snap.Holds(t)
 	if err != nil {

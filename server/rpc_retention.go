@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/creto-systems/creto/admin/erasure"
 	"github.com/creto-systems/creto/ledger"
@@ -27,10 +28,18 @@ func (r *retentionService) GetRetention(ctx context.Context, req *cretov1.GetRet
 		if err != nil {
 			return err
 		}
+		due, err := snap.PruneDue(t, r.s.now())
+		if err != nil {
+			return err
+		}
 		for _, c := range classes {
-			resp.Classes = append(resp.Classes, &cretov1.RetentionClass{
+			class := &cretov1.RetentionClass{
 				Name: c.Class.String(), Days: c.Days, FloorDays: c.Floor, Pruned: c.Pruned, PointIndex: c.Point, BeforeNs: c.Before, Open: uint32(c.Open),
-			})
+			}
+			if c.Hold.Reason != "" && slices.Contains(due, c.Class) {
+				class.BillingSinceNs, class.BillingReason = c.Hold.Since, c.Hold.Reason
+			}
+			resp.Classes = append(resp.Classes, class)
 		}
 		holds, err := snap.Holds(t)
 		if err != nil {

@@ -82,6 +82,14 @@ func NewCarry(book *price.Book, meters []aggregate.Meter, terms *Terms, start ti
 // passes the leaves of all customers. By default such usage is an error.
 func (c *Carry) SkipOthers() { c.skipOthers = true }
 
+// Meters returns the names of the recurring meters.
+func (c *Carry) Meters() (names []string) {
+	for _, m := range c.draft.recurring {
+		names = append(names, m.def.Name)
+	}
+	return names
+}
+
 // Omit leaves out a leaf that is known to be taken back.
 func (c *Carry) Omit(index uint64) { c.void[index] = 0 }
 

@@ -287,17 +287,22 @@ type part struct {
 	byPeriods bool
 }
 
-// countUntil counts the use of the allowances that began before a time and reach beyond it.
-func (a *allowances) countUntil(ctx context.Context, end int64) error {
+// allowancesStart returns the start of the allowances that began before a time and reach beyond it.
+func (a *allowances) allowancesStart(at int64) int64 {
 	// What reaches one subscription's allowance depends on what the one before had left.
-	start := end
 	for range a.subscriptions {
-		for _, x := range billing.AllowancesOf(a.plans, a.loc, a.subscriptions, start, start+1) {
+		for _, x := range billing.AllowancesOf(a.plans, a.loc, a.subscriptions, at, at+1) {
 			if !x.Unlimited {
-				start = min(start, x.From)
+				at = min(at, x.From)
 			}
 		}
 	}
+	return at
+}
+
+// countUntil counts the use of the allowances that began before a time and reach beyond it.
+func (a *allowances) countUntil(ctx context.Context, end int64) error {
+	start := a.allowancesStart(end)
 	var parts []part
 	for _, record := range a.issued {
 		if record.GetToNs() > end || record.GetToNs() <= start {

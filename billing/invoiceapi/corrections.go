@@ -34,6 +34,8 @@ type restater struct {
 	docs        map[string]*invoice.Invoice // by number; nil if none is stored
 	increases   []increase
 	warnings    []*cretov1.InvoiceProblem
+
+	assumeActive bool // the customer will get a new invoice
 }
 
 func (s *session) listCorrections(ctx context.Context, req *cretov1.ListCorrectionsRequest, res *cretov1.ListCorrectionsResponse) error {

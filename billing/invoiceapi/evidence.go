@@ -266,8 +266,8 @@ func (p *prover) zoneRules(zones []string) map[string][]byte {
 func (s *session) lastLeaf(r *reader) (last uint64) {
 	for _, k := range r.ranges {
 		for start := k.first - k.first%blockSize; start < k.end; start += blockSize {
-			if offsets := s.blocks[start].between(k.key, k.first, k.end); len(offsets) > 0 {
-				last = max(last, start+uint64(offsets[len(offsets)-1]))
+			if leaves := s.blocks[start].between(k.key, k.first, k.end); len(leaves) > 0 {
+				last = max(last, leaves[len(leaves)-1].index)
 			}
 		}
 	}

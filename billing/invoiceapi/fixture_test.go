@@ -60,9 +60,9 @@ type world struct {
 	recorded []json.RawMessage // drafts that bill issues in place of its next ones
 }
 
-func newWorld(t *testing.T) *world { return newWorldAt(t, level.Supported) }
+func newWorld(t testing.TB) *world { return newWorldAt(t, level.Supported) }
 
-func newWorldAt(t *testing.T, active uint32) *world {
+func newWorldAt(t testing.TB, active uint32) *world {
 	m := meter.New()
 	return newWorldWith(t, m, ledgertest.Options{Level: active, Kinds: billingKinds(m)})
 }
@@ -71,7 +71,7 @@ func billingKinds(m *meter.Meter) []ledger.Kind {
 	return slices.Concat(m.Kinds(), catalog.New().Kinds(), customer.New(m).Kinds(), billing.New(m).Kinds(), stripe.New(m).Kinds(), lost.Kinds())
 }
 
-func newWorldWith(t *testing.T, m *meter.Meter, o ledgertest.Options) *world {
+func newWorldWith(t testing.TB, m *meter.Meter, o ledgertest.Options) *world {
 	w := &world{Fixture: ledgertest.NewWith(t, o)}
 	w.kek = must(keyring.NewFileKEK(ledgertest.Seed("kek")[:32], ledgertest.Random("kek")))(t)
 	w.service = New(Config{

@@ -28,12 +28,11 @@ type evicting struct{ archiving }
 
 func (evicting) Audited(context.Context) uint64 { return math.MaxUint64 }
 
-// loseObjects waits until March, when only the archive has the usage. It deletes the objects at some
-// positions, and accepts that.
-func (d *disaster) loseObjects(positions ...int) {
+// evict waits until March, when only the archive has the usage. It returns a function that restarts the node.
+func (d *disaster) evict() (restart func() *archive.Archiver) {
 	store := must(bucket.Open("file://" + d.dir))(d.t)
 	reader := archive.NewReader(d.t.Context(), store)
-	restart := func() *archive.Archiver { // which empties the cache of objects
+	restart = func() *archive.Archiver { // which empties the cache of objects
 		if err := errors.Join(d.Log.Sync(), d.Log.Close()); err != nil {
 			d.t.Fatal(err)
 		}
@@ -48,6 +47,12 @@ func (d *disaster) loseObjects(positions ...int) {
 	}
 	for a := restart(); must(a.Round(d.t.Context()))(d.t); {
 	}
+	return restart
+}
+
+// loseObjects evicts the usage, deletes the objects at some positions, and accepts that.
+func (d *disaster) loseObjects(positions ...int) {
+	restart := d.evict()
 	var objects []string
 	err := filepath.WalkDir(d.dir, func(path string, _ fs.DirEntry, err error) error {
 		if strings.HasSuffix(path, ".usage.zst") {

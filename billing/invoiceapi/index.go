@@ -1,6 +1,7 @@
 package invoiceapi
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -61,16 +62,23 @@ type reversal struct {
 // block indexes blockSize consecutive leaves, or fewer at the end of the log. It never changes.
 type block struct {
 	start     uint64
-	offsets   map[key][]uint16 // from start, ascending
-	used      []int64          // by offset: when the usage of those leaves happened
+	leaves    map[key][]indexed // ascending
+	count     int               // of those leaves
 	reversals []reversal
 }
 
-func (b *block) size() int { return (2+8)*blockSize + keySize*(len(b.offsets)+len(b.reversals)) }
+// indexed is a leaf, with the time at which its usage happened.
+type indexed struct {
+	index uint64
+	used  int64
+}
+
+func (b *block) size() int { return 16*b.count + keySize*(1+len(b.leaves)+len(b.reversals)) }
 
 type blockID struct {
-	tenant nhi.ID
-	start  uint64
+	tenant   nhi.ID
+	start    uint64
+	prunedBy uint64 // the last record of pruning, if that can have changed the block
 }
 
 // blockCache keeps complete blocks between calls. The index is not replicated: each node builds a
@@ -113,7 +121,10 @@ func needsPayloadForOrigin(leaf *verify.Leaf) bool { return leaf.Kind == kind.Ex
 
 // block returns the block that starts at a multiple of blockSize. It omits pruned and lost leaves.
 func (s *session) block(ctx context.Context, start uint64) (*block, error) {
-	id := blockID{s.tenant.ID, start}
+	id := blockID{tenant: s.tenant.ID, start: start}
+	if start < s.wholeFrom {
+		id.prunedBy = s.prunedBy
+	}
 	b, shared := s.blocks[start], !s.mayLack(start, start+blockSize)
 	if b == nil && shared {
 		b = s.cache.get(id)
@@ -122,11 +133,10 @@ func (s *session) block(ctx context.Context, start uint64) (*block, error) {
 		s.blocks[start] = b
 		return b, nil
 	}
-	b = &block{start: start, offsets: make(map[key][]uint16)}
+	b = &block{start: start, leaves: make(map[key][]indexed)}
 	end := min(start+blockSize, s.info.GetTreeSize())
-	first := min(max(start, s.wholeFrom), end)
+	first := min(start, end)
 	s.total += end - first
-	b.used = make([]int64, max(end, start)-start)
 	upgrade, err := s.finalizedAt()
 	if err != nil {
 		return nil, err
@@ -148,8 +158,8 @@ func (s *session) block(ctx context.Context, start uint64) (*block, error) {
 			return err
 		}
 		k := key{origin, shapeOf(leaf)}
-		b.used[leaf.Index-start], err = invoice.UsedAt(leaf, payload, upgrade.index)
-		b.offsets[k] = append(b.offsets[k], uint16(leaf.Index-start))
+		used, err := invoice.UsedAt(leaf, payload, upgrade.index)
+		b.leaves[k], b.count = append(b.leaves[k], indexed{leaf.Index, used}), b.count+1
 		return err
 	})
 	if err != nil {
@@ -172,12 +182,12 @@ func (s *session) originAt(index uint64) (invoice.Origin, error) {
 	return invoice.OriginOf(e.Leaf, e.Payload)
 }
 
-// between returns the offsets of a key's leaves with indices in [first, end).
-func (b *block) between(k key, first, end uint64) []uint16 {
-	offsets := b.offsets[k]
+// between returns a key's leaves with indices in [first, end).
+func (b *block) between(k key, first, end uint64) []indexed {
+	leaves := b.leaves[k]
 	position := func(index uint64) int {
-		i, _ := slices.BinarySearch(offsets, uint16(min(max(index, b.start)-b.start, blockSize)))
+		i, _ := slices.BinarySearchFunc(leaves, index, func(l indexed, index uint64) int { return cmp.Compare(l.index, index) })
 		return i
 	}
-	return offsets[position(first):max(position(first), position(end))]
+	return leaves[position(first):max(position(first), position(end))]
 }

@@ -50,10 +50,10 @@ func (s *session) arrivalsAfter(ctx context.Context, at int64) (*arrivals, error
 		if err != nil {
 			return nil, err
 		}
-		for k := range b.offsets {
-			for _, offset := range b.between(k, first, end) {
-				if b.used[offset] < at {
-					list.all = append(list.all, arrival{key: k, index: start + uint64(offset), used: b.used[offset]})
+		for k := range b.leaves {
+			for _, l := range b.between(k, first, end) {
+				if l.used < at {
+					list.all = append(list.all, arrival{key: k, index: l.index, used: l.used})
 				}
 			}
 		}

@@ -29,7 +29,7 @@ func (l *indexedLog) Sources(ctx context.Context, draft *invoice.Draft, carry *i
 	if carry == nil {
 		return used, nil
 	}
-	all, err := l.history(ctx)
+	all, err := l.history(ctx, carry)
 	if err != nil {
 		return nil, err
 	}
@@ -38,7 +38,7 @@ func (l *indexedLog) Sources(ctx context.Context, draft *invoice.Draft, carry *i
 }
 
 func (l *indexedLog) ReadHistory(ctx context.Context, terms *invoice.Terms, carry *invoice.Carry) error {
-	all, err := l.history(ctx)
+	all, err := l.history(ctx, carry)
 	if err != nil {
 		return err
 	}
@@ -53,12 +53,14 @@ func (l *indexedLog) ReadHistory(ctx context.Context, terms *invoice.Terms, carr
 	return problem(invoicing.Invalid, "compute the levels of recurring meters: %w", r.err)
 }
 
-// history returns the index of the whole log up to the end of the period.
-func (l *indexedLog) history(ctx context.Context) (*span, error) {
-	if l.s.wholeFrom > 0 {
-		return nil, problem(invoicing.Pruned, "the price book has a recurring meter, and retention has removed events that its level depends on")
+// history returns an index up to the end of the period that has every change of a carry's meters.
+func (l *indexedLog) history(ctx context.Context, carry *invoice.Carry) (*span, error) {
+	for _, name := range carry.Meters() {
+		if err := l.s.checkLevelKept(name); err != nil {
+			return nil, err
+		}
 	}
-	all, err := l.s.span(ctx, 0, l.span.to)
+	all, err := l.s.remains(ctx, 0, l.span.to)
 	if err != nil {
 		return nil, err
 	}

@@ -60,10 +60,7 @@ func lastOfPeriod(x *stretch, list []*stretch, wanted func(*stretch) bool) (last
 // compute prices a stretch again, with the funds of a statement. It returns nil for a month without
 // an invoice that has nothing to bill.
 func (r *restater) compute(ctx context.Context, x *stretch, b *basis, funds []invoice.Fund, shifts []invoice.Shift) (*invoice.Invoice, error) {
-	p, err := r.assignedSpan(ctx, x)
-	if x.record == nil && hasCode(err, invoicing.Pruned) && !r.isSubscribed(x.from, x.to) && len(x.causes) == 0 {
-		return nil, nil // nothing says that it had usage
-	}
+	p, err := r.spanToRestate(ctx, x)
 	if err != nil {
 		return nil, err
 	}

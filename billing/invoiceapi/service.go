@@ -56,6 +56,7 @@ type Server interface {
 	cretov1.InvoiceServiceServer
 	cretov1.AllowanceServiceServer
 	Screen(ctx context.Context, ev *nhi.Event, addenda []nhi.Addendum) error
+	Hold(ctx context.Context, tenant nhi.ID, class ledger.RetentionClass, cutoff int64) (*ledger.BillingHold, error)
 }
 
 // New returns the service. Register the same one on every listener, so that they share its index.

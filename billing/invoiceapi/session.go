@@ -35,6 +35,8 @@ type session struct {
 	view      ledger.View
 	info      *cretov1.ReadInfo
 	wholeFrom uint64 // earlier leaves may be pruned
+	prunedBy  uint64 // the last record of pruning
+	settled   int64  // customers' usage from before this time may be pruned
 	client    *client
 
 	losses segment.Losses // that admins have accepted
@@ -44,6 +46,7 @@ type session struct {
 	spans  map[[2]int64]*span
 	late   map[int64]*arrivals
 	books  map[nhi.Digest]*price.Book
+	levels map[string]error     // of checkLevelKept, by meter
 	active []*cretov1.PriceBook // set by activeBooks
 
 	facts // as far as drafts have needed them
@@ -58,18 +61,20 @@ func (s *service) withSession(ctx context.Context, tenant []byte, progress scan.
 		x := &session{
 			service: s, snap: snap, tenant: t, info: info, progress: progress,
 			blocks: make(map[uint64]*block), spans: make(map[[2]int64]*span), books: make(map[nhi.Digest]*price.Book),
-			late: make(map[int64]*arrivals),
+			late: make(map[int64]*arrivals), levels: make(map[string]error),
 		}
 		if x.view, err = snap.View(t); err != nil {
 			return err
 		}
-		if x.wholeFrom, _, err = snap.WholeFrom(t.Slot); err != nil {
+		if x.wholeFrom, x.prunedBy, err = snap.WholeFrom(t.Slot); err != nil {
 			return err
 		}
 		if x.losses, err = snap.ArchiveLosses(t.Slot); err != nil {
 			return err
 		}
+		x.settled = ledger.SettledBefore(x.view)
 		snap.SkipLost()
+		snap.SkipPruned()
 		x.client = &client{Direct: invoicing.Direct{}, s: x, accepted: make(map[string][]*verify.Leaf)}
 		catalog.New().RegisterService(x.client, s.Meter, x, x, nil)
 		customer.New(s.Meter).RegisterService(x.client, x)

@@ -3,7 +3,6 @@ package invoiceapi
 import (
 	"cmp"
 	"context"
-	"errors"
 	"maps"
 	"math"
 	"slices"
@@ -11,7 +10,6 @@ import (
 
 	"github.com/creto-systems/creto/billing/invoice"
 	"github.com/creto-systems/creto/billing/invoicing"
-	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 )
@@ -37,8 +35,20 @@ type extent struct {
 	earliest    int64 // time of its first usage in the period; MaxInt64 if all is from before
 }
 
-// span returns the index of a period. It fails if any leaf of the period is pruned.
+// span returns the index of a period. It fails if retention may have pruned a customer's usage in it.
 func (s *session) span(ctx context.Context, from, to int64) (*span, error) {
+	if from < s.settled {
+		if first, err := s.snap.IndexAt(s.tenant.Slot, from); err != nil {
+			return nil, err
+		} else if first < s.wholeFrom {
+			return nil, problem(invoicing.Pruned, "retention has removed events of the period that starts at %s", formatTime(from))
+		}
+	}
+	return s.remains(ctx, from, to)
+}
+
+// remains returns the index of a period's leaves that are not pruned.
+func (s *session) remains(ctx context.Context, from, to int64) (*span, error) {
 	if p := s.spans[[2]int64{from, to}]; p != nil {
 		return p, nil
 	}
@@ -50,15 +60,11 @@ func (s *session) span(ctx context.Context, from, to int64) (*span, error) {
 	if p.end, err = s.snap.IndexAt(s.tenant.Slot, to); err != nil {
 		return nil, err
 	}
-	if p.first < s.wholeFrom {
-		return nil, problem(invoicing.Pruned, "retention has removed events of the period that starts at %s", formatTime(from))
-	}
 	if p.first < p.end {
-		e, err := s.snap.Event(s.tenant.Slot, p.first)
-		if err == nil {
-			p.began = e.Leaf.Time
-		} else if !errors.Is(err, ledger.ErrLost) {
+		if e, err := s.eventIfKept(p.first); err != nil {
 			return nil, err
+		} else if e != nil {
+			p.began = e.Leaf.Time
 		}
 	}
 	for start := p.first - p.first%blockSize; start < p.end; start += blockSize {
@@ -98,15 +104,15 @@ func (p *span) extend(k key, more extent) {
 }
 
 func (p *span) add(b *block) {
-	for k := range b.offsets {
-		offsets := b.between(k, p.first, p.end)
-		if len(offsets) == 0 {
+	for k := range b.leaves {
+		leaves := b.between(k, p.first, p.end)
+		if len(leaves) == 0 {
 			continue
 		}
-		e := extent{b.start + uint64(offsets[0]), b.start + uint64(offsets[len(offsets)-1]), math.MaxInt64}
-		for _, offset := range offsets {
-			if b.used[offset] >= p.from {
-				e.earliest = min(e.earliest, b.used[offset])
+		e := extent{leaves[0].index, leaves[len(leaves)-1].index, math.MaxInt64}
+		for _, l := range leaves {
+			if l.used >= p.from {
+				e.earliest = min(e.earliest, l.used)
 			}
 		}
 		p.extend(k, e)
@@ -265,8 +271,8 @@ func (s *session) walk(ctx context.Context, readers []*reader) error {
 		for i, r := range readers {
 			for _, k := range r.ranges {
 				if k.first < start+blockSize && start < k.end {
-					for _, offset := range s.blocks[start].between(k.key, k.first, k.end) {
-						entries = append(entries, entry{start + uint64(offset), i})
+					for _, l := range s.blocks[start].between(k.key, k.first, k.end) {
+						entries = append(entries, entry{l.index, i})
 					}
 				}
 			}

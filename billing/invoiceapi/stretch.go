@@ -384,7 +384,7 @@ func (r *restater) touchUninvoiced(ctx context.Context, list []*stretch, due boo
 
 // isActive reports whether the customer has funds, usage in the new invoice's time, or plans since a time.
 func (r *restater) isActive(ctx context.Context, since int64) (bool, error) {
-	if len(billing.OpenFunds(r.view, r.customer, versions.Latest)) > 0 || r.isSubscribed(since, r.own.to) {
+	if r.assumeActive || len(billing.OpenFunds(r.view, r.customer, versions.Latest)) > 0 || r.isSubscribed(since, r.own.to) {
 		return true, nil
 	}
 	p, err := r.assignedSpan(ctx, &r.own)

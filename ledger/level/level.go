@@ -231,4 +231,6 @@ const (
 	CustomerDates  = V9 // a price book's date is midnight in the zone of the invoice's customer
 	UsagePrices    = V9 // an invoice has each price book that applies within its period
 	UsageTime      = V9 // an invoice counts usage at its sender's time
+
+	BillingHolds = V9 // retention keeps uninvoiced usage, and the events of recurring meters
 )

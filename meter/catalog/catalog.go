@@ -35,7 +35,7 @@ func New() Catalog { return Catalog{} }
 // Kinds returns the kinds it decides, for the ledger's table.
 func (c Catalog) Kinds() []ledger.Kind {
 	return []ledger.Kind{
-		{Name: kind.MeterDefine, Right: ledger.AdminRight(), Since: level.MeterCatalog, Class: ledger.Ask, Handler: c, Cedar: true, InApply: true, Hold: checkLevel, Check: func(ev *nhi.Event) error {
+		{Name: kind.MeterDefine, Right: ledger.AdminRight(), Since: level.MeterCatalog, Class: ledger.Ask, Handler: c, Cedar: true, InApply: true, Hold: checkLevel, Keeps: LevelChanges, Check: func(ev *nhi.Event) error {
 			_, err := kind.DecodeMeterBody(ev.Body)
 			return err
 		}},

@@ -526,12 +526,17 @@ type RetentionClass struct {
 	Days      uint64 `protobuf:"varint,2,opt,name=days,proto3" json:"days,omitempty"`
 	FloorDays uint64 `protobuf:"varint,3,opt,name=floor_days,json=floorDays,proto3" json:"floor_days,omitempty"`
 	Pruned    uint64 `protobuf:"varint,4,opt,name=pruned,proto3" json:"pruned,omitempty"`
-	// All leaves of the class before this index are pruned, except open ones.
+	// All leaves of the class before this index are pruned, except open ones and those of
+	// recurring meters.
 	PointIndex uint64 `protobuf:"varint,5,opt,name=point_index,json=pointIndex,proto3" json:"point_index,omitempty"`
 	// All pruned leaves are older than this time.
 	BeforeNs int64 `protobuf:"varint,6,opt,name=before_ns,json=beforeNs,proto3" json:"before_ns,omitempty"`
 	// Leaves before point_index that are kept for an open lease, request or claim. Capped at 256.
-	Open          uint32 `protobuf:"varint,7,opt,name=open,proto3" json:"open,omitempty"`
+	Open uint32 `protobuf:"varint,7,opt,name=open,proto3" json:"open,omitempty"`
+	// If not 0, customers' usage since this time is kept beyond the period, because invoices need it.
+	BillingSinceNs int64 `protobuf:"varint,8,opt,name=billing_since_ns,json=billingSinceNs,proto3" json:"billing_since_ns,omitempty"`
+	// Why, as of the last step of pruning. That is at most an hour ago.
+	BillingReason string `protobuf:"bytes,9,opt,name=billing_reason,json=billingReason,proto3" json:"billing_reason,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -613,6 +618,20 @@ func (x *RetentionClass) GetOpen() uint32 {
 		return x.Open
 	}
 	return 0
+}
+
+func (x *RetentionClass) GetBillingSinceNs() int64 {
+	if x != nil {
+		return x.BillingSinceNs
+	}
+	return 0
+}
+
+func (x *RetentionClass) GetBillingReason() string {
+	if x != nil {
+		return x.BillingReason
+	}
+	return ""
 }
 
 type LegalHold struct {
@@ -1272,7 +1291,7 @@ const file_creto_v1_retention_proto_rawDesc = "" +
 	"\vbackup_days\x18\a \x01(\x04R\n" +
 	"backupDays\x12&\n" +
 	"\x04read\x18\b \x01(\v2\x12.creto.v1.ReadInfoR\x04read\x121\n" +
-	"\aarchive\x18\t \x01(\v2\x17.creto.v1.TenantArchiveR\aarchive\"\xc1\x01\n" +
+	"\aarchive\x18\t \x01(\v2\x17.creto.v1.TenantArchiveR\aarchive\"\x92\x02\n" +
 	"\x0eRetentionClass\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04days\x18\x02 \x01(\x04R\x04days\x12\x1d\n" +
@@ -1282,7 +1301,9 @@ const file_creto_v1_retention_proto_rawDesc = "" +
 	"\vpoint_index\x18\x05 \x01(\x04R\n" +
 	"pointIndex\x12\x1b\n" +
 	"\tbefore_ns\x18\x06 \x01(\x03R\bbeforeNs\x12\x12\n" +
-	"\x04open\x18\a \x01(\rR\x04open\"z\n" +
+	"\x04open\x18\a \x01(\rR\x04open\x12(\n" +
+	"\x10billing_since_ns\x18\b \x01(\x03R\x0ebillingSinceNs\x12%\n" +
+	"\x0ebilling_reason\x18\t \x01(\tR\rbillingReason\"z\n" +
 	"\tLegalHold\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\fR\x02id\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x17\n" +
