@@ -54,6 +54,7 @@ func (s *Server) retain(ctx context.Context, rounds billingHolds) (worked bool, 
 	if err != nil {
 		return false, err
 	}
+	rounds.dropFinished(steps)
 	for _, step := range steps {
 		c := step.Command
 		if step.days > 0 && !s.limit(ctx, rounds, c, step.days) {

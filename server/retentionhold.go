@@ -2,6 +2,8 @@ package server
 
 import (
 	"context"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/creto-systems/creto/ledger"
@@ -56,6 +58,13 @@ func (rounds billingHolds) end(c *ledger.Command, next int64) {
 	if c.Hold != nil {
 		rounds[holdKey{c.Tenant, c.Class}] = holdRound{until: next}
 	}
+}
+
+// dropFinished forgets the holds of the rounds that have no further step, so that none is used later.
+func (rounds billingHolds) dropFinished(steps []retentionStep) {
+	maps.DeleteFunc(rounds, func(key holdKey, round holdRound) bool {
+		return round.hold != nil && !slices.ContainsFunc(steps, func(s retentionStep) bool { return key == holdKey{s.Tenant, s.Class} })
+	})
 }
 
 // waitsForBilling reports whether a recent step has pruned all of a class that no invoice needs.
