@@ -7,7 +7,7 @@ import (
 
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/kind"
-	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/canon"
 )
 
 // MaxDelay is by how much an event's own time can precede its commit time, and still count.
@@ -54,14 +54,31 @@ func UsedAt(leaf *verify.Leaf, payload []byte, since uint64) (int64, error) {
 	if payload == nil {
 		return 0, ErrNoPayload
 	}
-	ev, err := nhi.DecodeEvent(payload)
+	sent, err := clientTime(payload)
 	if err != nil {
 		return 0, fmt.Errorf("read event %d: %w", leaf.Index, err)
 	}
-	if plausible := leaf.Time-int64(MaxDelay) <= ev.ClientTime && ev.ClientTime < leaf.Time; plausible && ev.ClientTime != 0 {
-		return ev.ClientTime, nil
+	if plausible := leaf.Time-int64(MaxDelay) <= sent && sent < leaf.Time; plausible && sent != 0 {
+		return sent, nil
 	}
 	return leaf.Time, nil
+}
+
+// clientTime reads only nhi.Event.ClientTime, which comes before the body. An invoice run needs it twice
+// for each event, and the ledger has checked the rest.
+func clientTime(payload []byte) (int64, error) {
+	const field = 10
+	r := canon.NewReader(payload)
+	_, err := r.Map()
+	for err == nil {
+		var key uint64
+		if key, err = r.Uint(); err == nil && key == field {
+			return r.Int()
+		} else if err == nil {
+			_, err = r.Item(canon.Limits{})
+		}
+	}
+	return 0, err
 }
 
 func (d *Draft) byEventTime() bool { return d.terms != nil && d.terms.EventTime != nil }

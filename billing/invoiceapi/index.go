@@ -33,15 +33,18 @@ type shape struct {
 	quantities string // their names, separated by spaces
 }
 
-func shapeOf(leaf *verify.Leaf) shape {
-	s := shape{kind: leaf.Kind}
+// set makes s the shape of a leaf. It allocates only if that changes the quantities.
+func (s *shape) set(leaf *verify.Leaf) {
+	names := make([]byte, 0, 256)
 	for i, q := range leaf.Quantities {
 		if i > 0 {
-			s.quantities += " "
+			names = append(names, ' ')
 		}
-		s.quantities += q.Meter
+		names = append(names, q.Meter...)
 	}
-	return s
+	if s.kind = leaf.Kind; s.quantities != string(names) {
+		s.quantities = string(names)
+	}
 }
 
 // example returns an accepted leaf of the shape, from the earliest time.
@@ -144,6 +147,7 @@ func (s *session) block(ctx context.Context, start uint64) (*block, error) {
 	wantsPayload := func(leaf *verify.Leaf) bool {
 		return needsPayloadForOrigin(leaf) || leaf.Index >= upgrade.index && invoice.HasOwnTime(leaf)
 	}
+	var k key
 	err = s.snap.Walk(s.tenant.Slot, first, end, wantsPayload, func(leaf *verify.Leaf, payload, _ []byte) error {
 		if err := s.step(ctx); err != nil || !leaf.Outcome.Code.Accepted() {
 			return err
@@ -157,7 +161,8 @@ func (s *session) block(ctx context.Context, start uint64) (*block, error) {
 		if err != nil {
 			return err
 		}
-		k := key{origin, shapeOf(leaf)}
+		k.origin = origin
+		k.shape.set(leaf)
 		used, err := invoice.UsedAt(leaf, payload, upgrade.index)
 		b.leaves[k], b.count = append(b.leaves[k], indexed{leaf.Index, used}), b.count+1
 		return err

@@ -29,9 +29,6 @@ type retentionClassView struct {
 	Point  cmdenv.Count   `json:"point_index"`
 	Before cmdenv.Instant `json:"before"`
 	Open   uint32         `json:"open"`
-
-	BillingSince  cmdenv.Instant `json:"billing_since,omitzero"`
-	BillingReason string         `json:"billing_reason,omitempty"`
 }
 
 // String is a class in a table.
@@ -46,9 +43,6 @@ func (r retentionClassView) String() string {
 	s := fmt.Sprintf("%s: %s (at least %s), %s leaves pruned", r.Class, kept, r.Floor, r.Pruned)
 	if r.Open > 0 {
 		s += fmt.Sprintf(", %d kept for open leases, requests or claims", r.Open)
-	}
-	if r.BillingReason != "" {
-		s += fmt.Sprintf("; customers' usage since %s is kept because %s", r.BillingSince, r.BillingReason)
 	}
 	return s
 }
@@ -77,7 +71,7 @@ identities, delegations, policies, limits and administrative events.
 
 Expired leaves are pruned automatically, and the log records the pruning. Their hashes remain, so
 other proofs still verify. Leaves under a legal hold, or of an open lease, request or claim, are
-not pruned. Neither are the events of recurring meters, or usage that an invoice can still need.
+not pruned.
 
 The class arguments erases only the arguments of tool calls that needed no approval. Their leaves
 stay until approvals expires.`,
@@ -103,7 +97,6 @@ func newRetentionShowCmd(env *cmdenv.Env) *cobra.Command {
 					v.Classes = append(v.Classes, retentionClassView{
 						Class: k.GetName(), Days: cmdenv.Count(k.GetDays()), Floor: cmdenv.Count(k.GetFloorDays()), Pruned: cmdenv.Count(k.GetPruned()),
 						Point: cmdenv.Count(k.GetPointIndex()), Before: cmdenv.InstantNs(k.GetBeforeNs()), Open: k.GetOpen(),
-						BillingSince: cmdenv.InstantNs(k.GetBillingSinceNs()), BillingReason: k.GetBillingReason(),
 					})
 				}
 				for _, h := range r.GetHolds() {
