@@ -327,7 +327,7 @@ func TestSearchNamesExpiredAndPrunedCalls(t *testing.T) {
 	}{{2, "Not searched: 1 whose arguments"}, {370, "retention has pruned"}} {
 		a.Clock.Advance(step.days * 24 * time.Hour)
 		eventually(t, step.note, func() bool {
-			_, _ = a.Servers()[0].retain(t.Context())
+			_, _ = a.Servers()[0].retain(t.Context(), billingHolds{})
 			found, _ := a.search(a.ReadToken, activity.Search{Words: argumentsMarker})
 			return len(found.Calls) == 0 && strings.Contains(fmt.Sprint(found.Notes), step.note)
 		})

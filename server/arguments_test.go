@@ -217,7 +217,7 @@ func TestErasingAnAgentErasesItsArguments(t *testing.T) {
 
 	a.byAuthority(ledger.KindEraseSubject, &ledger.EraseSubjectBody{Subject: a.bot.id})
 	eventually(t, "the erasure", func() bool {
-		_, _ = a.Servers()[0].retain(t.Context()) // without waiting for the leader's next round
+		_, _ = a.Servers()[0].retain(t.Context(), billingHolds{}) // without waiting for the leader's next round
 		return !slices.Contains(a.states(kind.Request), "present")
 	})
 	if plain, sealed := a.backupCopies(); plain != 0 || sealed != 0 {
@@ -240,7 +240,7 @@ func TestArgumentsOfAllowedCallsExpire(t *testing.T) {
 	a.Clock.Advance(26 * time.Hour)
 	want := []string{"erased", "present", "present"}
 	eventually(t, fmt.Sprint("the states ", want), func() bool {
-		_, _ = a.Servers()[0].retain(t.Context())
+		_, _ = a.Servers()[0].retain(t.Context(), billingHolds{})
 		return slices.Equal(a.states(kind.Request), want)
 	})
 	r, err := cretov1.NewRetentionServiceClient(a.reader).GetRetention(t.Context(), &cretov1.GetRetentionRequest{Tenant: a.Tenant[:]})

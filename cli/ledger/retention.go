@@ -47,9 +47,21 @@ func (r retentionClassView) String() string {
 	return s
 }
 
+// billingHoldView says why customers' events of a class are kept beyond its period.
+type billingHoldView struct {
+	Class  string         `json:"class"`
+	Since  cmdenv.Instant `json:"since"`
+	Reason string         `json:"reason"`
+}
+
+func (h billingHoldView) String() string {
+	return fmt.Sprintf("%s since %s: %s", h.Class, time.Time(h.Since).Format(time.DateOnly), h.Reason)
+}
+
 type retentionView struct {
 	Classes   []retentionClassView `json:"classes"`
 	Holds     []holdView           `json:"holds"`
+	Billing   []billingHoldView    `json:"kept_for_billing,omitempty"`
 	WholeFrom cmdenv.Count         `json:"whole_from_index"`
 	PrunedBy  cmdenv.Count         `json:"pruned_by_index"`
 	Closed    bool                 `json:"closed"`
@@ -71,7 +83,7 @@ identities, delegations, policies, limits and administrative events.
 
 Expired leaves are pruned automatically, and the log records the pruning. Their hashes remain, so
 other proofs still verify. Leaves under a legal hold, or of an open lease, request or claim, are
-not pruned.
+not pruned. Neither are the events of recurring meters, or usage that an invoice can still need.
 
 The class arguments erases only the arguments of tool calls that needed no approval. Their leaves
 stay until approvals expires.`,
@@ -98,6 +110,9 @@ func newRetentionShowCmd(env *cmdenv.Env) *cobra.Command {
 						Class: k.GetName(), Days: cmdenv.Count(k.GetDays()), Floor: cmdenv.Count(k.GetFloorDays()), Pruned: cmdenv.Count(k.GetPruned()),
 						Point: cmdenv.Count(k.GetPointIndex()), Before: cmdenv.InstantNs(k.GetBeforeNs()), Open: k.GetOpen(),
 					})
+					if k.GetBillingReason() != "" {
+						v.Billing = append(v.Billing, billingHoldView{k.GetName(), cmdenv.InstantNs(k.GetBillingSinceNs()), k.GetBillingReason()})
+					}
 				}
 				for _, h := range r.GetHolds() {
 					v.Holds = append(v.Holds, readHold(ctx, env, cl, tenant, h))
