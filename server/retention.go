@@ -57,8 +57,14 @@ func (s *Server) retain(ctx context.Context, rounds billingHolds) (worked bool, 
 	rounds.dropFinished(steps)
 	for _, step := range steps {
 		c := step.Command
-		if step.days > 0 && !s.limit(ctx, rounds, c, step.days) {
-			continue
+		if step.days > 0 {
+			ready, err := rounds.limit(ctx, s.invoices, step, s.now())
+			if err != nil && ctx.Err() == nil { // other tenants go on
+				s.log.WarnContext(ctx, "pruning waits: cannot tell which usage invoices need", "tenant", c.Tenant, "err", err)
+			}
+			if !ready {
+				continue
+			}
 		}
 		c.Time = s.now()
 		pctx, cancel := context.WithTimeout(ctx, proposeWait)

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/creto-systems/creto/billing/invoiceapi"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/nhi"
 )
@@ -29,27 +30,22 @@ type holdRound struct {
 	until int64               // ledger time of the next round
 }
 
-// limit sets the hold of a step that prunes leaves older than some days. It returns false if the step
-// has to wait.
-func (s *Server) limit(ctx context.Context, rounds billingHolds, c *ledger.Command, days uint64) bool {
-	key, now := holdKey{c.Tenant, c.Class}, s.now()
+// limit sets the hold of a step of pruning, unless the step has to wait.
+func (rounds billingHolds) limit(ctx context.Context, invoices invoiceapi.Server, c retentionStep, now int64) (ready bool, err error) {
+	key := holdKey{c.Tenant, c.Class}
 	if round := rounds[key]; now < round.until {
 		c.Hold = round.hold
-		return round.hold != nil
+		return round.hold != nil, nil
 	}
 	delete(rounds, key)
-	var err error
-	if c.Hold, err = s.invoices.Hold(ctx, c.Tenant, c.Class, now-int64(days)*int64(24*time.Hour)); err != nil {
-		if ctx.Err() == nil {
-			s.log.WarnContext(ctx, "pruning waits: cannot tell which usage invoices need", "tenant", c.Tenant, "err", err)
-		}
+	if c.Hold, err = invoices.Hold(ctx, c.Tenant, c.Class, now-int64(c.days)*int64(24*time.Hour)); err != nil {
 		rounds[key] = holdRound{until: now + int64(holdRetry)}
-		return false
+		return false, err
 	}
 	if c.Hold != nil {
 		rounds[key] = holdRound{c.Hold, now + int64(holdEvery)}
 	}
-	return true
+	return true, nil
 }
 
 // end ends a step's round until a time. A later step needs a new hold, because new events can have

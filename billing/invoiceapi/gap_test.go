@@ -18,6 +18,7 @@ import (
 	"github.com/creto-systems/creto/internal/bucket"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/ledgertest"
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/ops/archive"
@@ -135,12 +136,14 @@ func TestPeriodThatEndsInALostObject(t *testing.T) {
 	}
 }
 
+// From level 9 on, the events of a recurring meter stay on the nodes.
 func TestLevelThatDependsOnALostObject(t *testing.T) {
-	d := newDisaster(t)
+	d := newDisasterIn(t, newWorldAt(t, level.V8))
 	d.do(kind.MeterDefine, kind.MeterBody{Name: "units", Version: 1, Unit: "unit", Aggregation: kind.Sum, Recurring: true})
 	d.archiveUsage(day(time.January, 11), d.event(d.shop, "kept", d.acme, 1))
 	d.archiveUsage(day(time.January, 12), d.event(d.shop, "lost", d.acme, 10))
 	d.loseObjects(1)
+	d.finalizeTo(level.BillingHolds)
 	request := d.request(d.acme, february)
 	_, err := d.service.IssueInvoice(t.Context(), request)
 	wantPhrases(t, fmt.Sprint(err), "--leave-lost")
