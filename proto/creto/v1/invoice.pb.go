@@ -779,7 +779,9 @@ type StreamEvidenceRequest struct {
 	// Invoices or drafts as JSON. Their items can be omitted.
 	Documents []string `protobuf:"bytes,2,rep,name=documents,proto3" json:"documents,omitempty"`
 	// The price book as JSON, if it is not stored.
-	Book          string `protobuf:"bytes,3,opt,name=book,proto3" json:"book,omitempty"`
+	Book string `protobuf:"bytes,3,opt,name=book,proto3" json:"book,omitempty"`
+	// Keep the seller's costs in the billed events, so that the files prove those events.
+	WithCosts     bool `protobuf:"varint,4,opt,name=with_costs,json=withCosts,proto3" json:"with_costs,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -833,6 +835,13 @@ func (x *StreamEvidenceRequest) GetBook() string {
 		return x.Book
 	}
 	return ""
+}
+
+func (x *StreamEvidenceRequest) GetWithCosts() bool {
+	if x != nil {
+		return x.WithCosts
+	}
+	return false
 }
 
 type EvidenceChunk struct {
@@ -1791,11 +1800,13 @@ const file_creto_v1_invoice_proto_rawDesc = "" +
 	"\x04read\x18\x04 \x01(\v2\x12.creto.v1.ReadInfoR\x04read\"_\n" +
 	"\x19GetInvoiceDocumentRequest\x12\x1f\n" +
 	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12!\n" +
-	"\x06number\x18\x02 \x01(\tB\t\xbaH\x06r\x04\x10\x01\x18%R\x06number\"w\n" +
+	"\x06number\x18\x02 \x01(\tB\t\xbaH\x06r\x04\x10\x01\x18%R\x06number\"\x96\x01\n" +
 	"\x15StreamEvidenceRequest\x12\x1f\n" +
 	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12)\n" +
 	"\tdocuments\x18\x02 \x03(\tB\v\xbaH\b\x92\x01\x05\b\x01\x10\xe8\aR\tdocuments\x12\x12\n" +
-	"\x04book\x18\x03 \x01(\tR\x04book\"\xdf\x01\n" +
+	"\x04book\x18\x03 \x01(\tR\x04book\x12\x1d\n" +
+	"\n" +
+	"with_costs\x18\x04 \x01(\bR\twithCosts\"\xdf\x01\n" +
 	"\rEvidenceChunk\x12\x1a\n" +
 	"\bdocument\x18\x01 \x01(\rR\bdocument\x12\x12\n" +
 	"\x04data\x18\x02 \x01(\fR\x04data\x12\x12\n" +
