@@ -37,7 +37,6 @@ type Books struct {
 	size  int
 	clock uint64
 	pairs map[[2]nhi.Digest][]price.Model // see listedLater
-	sold  billing.SoldBooks
 
 	terms [64]atomic.Pointer[cachedTerms] // by the tenant's slot
 }
@@ -58,7 +57,7 @@ func (c *Books) termsFrom(v ledger.View, now int64) []billing.BookTerm {
 	slot := &c.terms[tenant.Slot%uint32(len(c.terms))]
 	t := slot.Load()
 	if t == nil || t.ledger != v.LedgerID() || t.tenant != tenant.ID || t.leaves != v.NextIndex() || t.from > now {
-		t = &cachedTerms{v.LedgerID(), tenant.ID, v.NextIndex(), now, c.deriveKinds(v, billing.BooksInForce(v, now, billing.Forever))}
+		t = &cachedTerms{v.LedgerID(), tenant.ID, v.NextIndex(), now, billing.BooksInForce(v, now, billing.Forever)}
 		slot.Store(t)
 	}
 	return t.list

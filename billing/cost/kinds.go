@@ -10,10 +10,9 @@ import (
 	"github.com/creto-systems/creto/meter/price"
 )
 
-// deriveKinds gives a kind to the books from before level.BookKinds that have none, and returns terms.
-// A book that prices model calls has costs, because gateways use it. Another one has selling prices if
-// a plan or an invoice names it. The rest keep NoKind: they draw on budgets, and no report adds them
-// to another book. c can be nil.
+// deriveKinds gives a kind to the books from before level.BookKinds that price model calls, and returns
+// terms. They have costs, because gateways use them. The others keep NoKind: they draw on budgets, and no
+// report adds them to another book. c can be nil.
 func (c *Books) deriveKinds(v ledger.View, terms []billing.BookTerm) []billing.BookTerm {
 	for i := range terms {
 		t := &terms[i]
@@ -25,8 +24,6 @@ func (c *Books) deriveKinds(v ledger.View, terms []billing.BookTerm) []billing.B
 		}
 		if _, book, err := c.load(v, *t); err == nil && pricesModels(book) {
 			t.NoKind = false
-		} else if v.Active() >= level.BookKinds && c.sold.Has(v, t.ID) { // below it, nobody could state otherwise
-			t.NoKind, t.Sales = false, true
 		}
 	}
 	return terms
@@ -34,12 +31,6 @@ func (c *Books) deriveKinds(v ledger.View, terms []billing.BookTerm) []billing.B
 
 func pricesModels(b *price.Book) bool {
 	return b.ModelTable != nil || slices.ContainsFunc(b.Charges, func(c price.Charge) bool { return strings.HasPrefix(c.Meter, tokenMeterPrefix) })
-}
-
-// isSales reports whether the book with an ID has selling prices in a query's range. c can be nil.
-func (c *Books) isSales(v ledger.View, id string, from, to int64) bool {
-	terms := slices.DeleteFunc(billing.BooksInForce(v, from, to), func(t billing.BookTerm) bool { return t.ID != id })
-	return billing.IsSalesBook(v, id) || slices.ContainsFunc(c.deriveKinds(v, terms), func(t billing.BookTerm) bool { return t.Sales })
 }
 
 func noKind(v ledger.View, id string) error {

@@ -18,17 +18,12 @@ import (
 func TestBookWithoutAKindIsNotSilentlyACost(t *testing.T) {
 	for name, c := range map[string]struct {
 		reveal func(f *firm, shop nhi.Digest)
-		sales  bool
+		report string
 	}{
-		"a plan": {sales: true, reveal: func(f *firm, shop nhi.Digest) {
+		"a plan": {report: "does not say", reveal: func(f *firm, shop nhi.Digest) { // it can be for a chargeback
 			f.do(kind.PlanSet, kind.PlanBody{Name: "pro", Version: 1, Currency: "USD", Months: 1, Book: shop})
 		}},
-		"an invoice": {sales: true, reveal: func(f *firm, shop nhi.Digest) {
-			index := f.do(kind.CustomerSet, kind.CustomerBody{ID: f.eng, Account: f.eng, Currency: "USD"})
-			from := ledgertest.Start.UnixNano()
-			f.do(kind.InvoiceIssue, kind.InvoiceBody{SHA256: nhi.Digest{1}, Customer: f.eng, From: from, To: from + 1, First: index, End: index, Book: shop, Currency: "USD"})
-		}},
-		"a mark": {reveal: func(f *firm, shop nhi.Digest) { f.do(kind.BookMark, kind.MarkBody{SHA256: shop, ID: "shop"}) }},
+		"a mark": {report: "7", reveal: func(f *firm, shop nhi.Digest) { f.do(kind.BookMark, kind.MarkBody{SHA256: shop, ID: "shop"}) }},
 	} {
 		t.Run(name, func(t *testing.T) {
 			f, books := newFirmAt(t, level.BookKinds-1), new(Books)
@@ -53,14 +48,11 @@ func TestBookWithoutAKindIsNotSilentlyACost(t *testing.T) {
 			want("", `price book "shop" does not say whether it has costs or selling prices: publish it again`)
 			want("shop", "5")
 
-			if c.reveal(f, shop); c.sales {
-				want("", "2")
-			} else {
-				want("", "7")
-			}
+			c.reveal(f, shop)
+			want("", c.report)
 			f.WithView(f.Tenant, func(v ledger.View) {
-				if terms := books.termsFrom(v, f.Now); terms[0].Sales || terms[1].Sales != c.sales || billing.IsSalesBook(v, "shop") {
-					t.Errorf("budgets use %+v, want that only a sold book draws on none", terms)
+				if terms := books.termsFrom(v, f.Now); terms[0].Sales || terms[1].Sales || billing.IsSalesBook(v, "shop") {
+					t.Errorf("budgets use %+v, want both books", terms)
 				}
 			})
 		})

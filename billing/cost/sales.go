@@ -36,7 +36,7 @@ func (s meterSet) within(other meterSet) bool {
 // unpriced usage still lacks a price. So does usage that a sales book fails to price.
 func salesOnly(ctx context.Context, q Question, windows []*window, unpriced []string, now int64) (meterSet, error) {
 	w := windows[len(windows)-1]
-	if q.Book != nil || q.BookID != "" && q.Books.isSales(w.view, q.BookID, q.From, w.q.To) {
+	if q.Book != nil || q.BookID != "" && billing.IsSalesBook(w.view, q.BookID) {
 		return nil, nil
 	}
 	unpriced = slices.DeleteFunc(unpriced, func(meter string) bool {
@@ -47,7 +47,7 @@ func salesOnly(ctx context.Context, q Question, windows []*window, unpriced []st
 		return nil, nil
 	}
 	var sold meterSet
-	for _, id := range salesBooks(q.Books.deriveKinds(w.view, billing.BooksInForce(w.view, q.From, w.q.To))) {
+	for _, id := range salesBooks(billing.BooksInForce(w.view, q.From, w.q.To)) {
 		charges, err := w.chargesUnder(ctx, q, id, now)
 		if err != nil && ctx.Err() != nil {
 			return nil, err

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/creto-systems/creto/billing"
 	"github.com/creto-systems/creto/billing/invoice"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/meter/aggregate"
@@ -37,7 +38,7 @@ func otherBooks(s *ledger.Snapshot, v ledger.View, q Question, windows []*window
 	if q.BookID == "" || q.alone {
 		return nil, nil
 	}
-	sales, books := q.Books.isSales(v, q.BookID, q.From, q.To), cmp.Or(q.Books, new(Books))
+	sales, books := billing.IsSalesBook(v, q.BookID), cmp.Or(q.Books, new(Books))
 	for _, t := range versionsInRange(v, q, now) {
 		if t.ID == q.BookID || t.Sales && !sales {
 			continue
@@ -59,7 +60,7 @@ func divide(windows []*window, others []*share) error {
 	var all []*share
 	for _, w := range windows {
 		b := w.q.Book
-		w.share = &share{book: b, meters: w.meters, from: w.q.From, to: w.q.To, selected: true, sales: b.Kind == price.Sales || w.q.Books.isSales(w.view, b.ID, w.q.From, w.q.To)}
+		w.share = &share{book: b, meters: w.meters, from: w.q.From, to: w.q.To, selected: true, sales: b.Kind == price.Sales || billing.IsSalesBook(w.view, b.ID)}
 		all = append(all, w.share)
 	}
 	all = append(all, others...)
