@@ -33,6 +33,7 @@ type prover struct {
 	gap       func(dst []byte, from, to uint64) ([]byte, error)
 	scratch   []byte
 	withCosts bool
+	costBooks map[string]bool // the IDs of those that are known to have costs
 
 	packed map[*price.Book][]byte
 	funds  map[nhi.ID][]*billing.Fund // by customer
@@ -58,6 +59,10 @@ func (s *session) proveAll(ctx context.Context, anchor ledger.Anchor, invoices [
 	versions.Table[billing.Fund](billing.TableFund).Each(s.view, func(_ []byte, _ uint64, f *billing.Fund) {
 		p.funds[f.Body.Customer] = append(p.funds[f.Body.Customer], f)
 	})
+	p.costBooks = make(map[string]bool)
+	for _, t := range billing.BooksInForce(s.view, 0, billing.Forever) {
+		p.costBooks[t.ID] = !t.Sales && !t.NoKind
+	}
 	var files []*evidenceFile
 	var readers []*reader
 	for i, inv := range invoices {
@@ -112,7 +117,7 @@ func (p *prover) begin(ctx context.Context, position int, inv *invoice.Invoice, 
 	}
 	f := &evidenceFile{position: position, reader: log.reader}
 	shown := &disclosure{costs: redactor{sold: make(map[string]bool)}}
-	shown.costs.sells = slices.ContainsFunc(inv.AllBooks(), func(b invoice.BookRef) bool { return billing.IsSalesBook(p.view, b.ID) })
+	shown.costs.sells = slices.ContainsFunc(inv.AllBooks(), func(b invoice.BookRef) bool { return !p.costBooks[b.ID] })
 	if err := shown.add(inv, src.Book); err != nil {
 		return nil, err
 	}

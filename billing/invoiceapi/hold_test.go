@@ -87,6 +87,24 @@ func TestUsageThatCannotBeBilledIsPruned(t *testing.T) {
 	w.billMonths(trial, time.August, time.August, "31.00")
 }
 
+func TestTrialThatIsShortenedAfterPruningStopsItsCustomer(t *testing.T) {
+	w := newWorld(t)
+	w.retain()
+	acme := w.addCustomer("acme")
+	trial := kind.SubscriptionBody{ID: ledgertest.ID("sub"), Customer: acme, Plan: "pro", Change: kind.ChangeNow, TrialEnd: day(time.August, 1)}
+	w.do(kind.SubscriptionSet, trial)
+	w.goToDay(time.January, 20)
+	free := w.use(acme, "tokens", 500)
+	w.pruneOn(time.May, 10)
+	w.wantPruned(true, free)
+	trial.TrialEnd = day(time.January, 10)
+	w.do(kind.SubscriptionSet, trial)
+	w.goToDay(time.June, 2)
+	if _, err := w.service.IssueInvoice(t.Context(), w.request(acme, "2026-05")); err == nil || !strings.Contains(err.Error(), "retention has removed") {
+		t.Errorf("got %v, want an error about January's usage", err)
+	}
+}
+
 func TestIdleCustomerIsBilledAfterPruning(t *testing.T) {
 	w := newWorld(t)
 	w.retain()

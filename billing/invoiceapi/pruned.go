@@ -6,11 +6,14 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/creto-systems/creto/billing"
 	"github.com/creto-systems/creto/billing/invoicing"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/logquery"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/catalog"
+	"github.com/creto-systems/creto/meter/customer"
+	"github.com/creto-systems/creto/meter/versions"
 	"github.com/creto-systems/creto/nhi/canon"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
@@ -31,7 +34,7 @@ func (r *restater) keptSpan(ctx context.Context, x *stretch) (*span, error) {
 func (r *restater) spanToRestate(ctx context.Context, x *stretch) (*span, error) {
 	billed := x.record != nil || x.last.restated ||
 		slices.ContainsFunc(r.void, func(v *cretov1.Invoice) bool { return x.overlaps(v.GetFromNs(), v.GetToNs()) })
-	if billed {
+	if billed || r.wasOnceFree(x) {
 		return r.assignedSpan(ctx, x)
 	}
 	if slices.Contains(x.causes, causeAssignment) {
@@ -51,6 +54,18 @@ func (r *restater) spanToRestate(ctx context.Context, x *stretch) (*span, error)
 		}
 	}
 	return r.keptSpan(ctx, x)
+}
+
+// wasOnceFree reports whether a trial has had a part of a stretch that it no longer has.
+func (r *restater) wasOnceFree(x *stretch) (found bool) {
+	for _, id := range r.subscriptions {
+		now, _, ok := customer.InForce(r.view, id, versions.Latest, billing.Forever)
+		versions.Table[customer.Subscription](customer.TableSubscription).Back(r.view, id[:], versions.Latest, func(was *customer.Subscription, _ uint64) bool {
+			found = found || ok && was.TrialEnd > now.TrialEnd && x.overlaps(max(now.Start, now.TrialEnd), was.TrialEnd)
+			return !found
+		})
+	}
+	return found
 }
 
 // checkLevelKept fails if retention may have pruned events of a recurring meter since its first

@@ -14,7 +14,7 @@ import (
 // redactor removes the seller's costs from the events of an evidence file.
 type redactor struct {
 	sold  map[string]bool // the meters and quantities that the file's periods price or list
-	sells bool            // the invoice has selling prices, so it does not show what a model call has cost
+	sells bool            // the invoice may have selling prices, so it does not show what a model call has cost
 }
 
 // add notes what an invoice or a restated time bills.
