@@ -30,12 +30,13 @@ func (s *Snapshot) Walk(slot uint32, from, to uint64, wants func(*verify.Leaf) b
 }
 
 // WalkIndices is like Walk for an ascending list of leaves. It calls fn with the position in the
-// list, and with the leaf both decoded and as stored.
+// list, and with the leaf both decoded and as stored. The leaf is valid only until fn returns.
 func (s *Snapshot) WalkIndices(slot uint32, indices []uint64, wants func(*verify.Leaf) bool, fn func(i int, leaf *verify.Leaf, raw, payload []byte) error) error {
 	defer store.BeginScan(dbOf(s.log), &s.log.scans, uint64(len(indices)))()
 	return s.rows.Ascending(store.RowKey(nil, store.TableLeaves, slot, nil), func(leaves store.RowFunc) error {
 		return s.rows.Ascending(store.RowKey(nil, store.TablePayloads, slot, nil), func(payloads store.RowFunc) error {
 			var key []byte
+			leaf := new(verify.Leaf)
 			for i, index := range indices {
 				key = store.IndexKey(key[:0], store.TableLeaves, slot, index)
 				raw, ok, err := leaves(key)
@@ -45,8 +46,7 @@ func (s *Snapshot) WalkIndices(slot uint32, indices []uint64, wants func(*verify
 				if err != nil {
 					return err
 				}
-				leaf, err := verify.DecodeLeaf(raw)
-				if err != nil {
+				if err := leaf.Decode(raw); err != nil {
 					return store.Corrupt("leaf %d of slot %d: %v", index, slot, err)
 				}
 				var payload []byte
