@@ -311,6 +311,9 @@ func (d *Draft) group(k groupKey, of map[string]string, m *meterOf) (*group, err
 
 func (d *Draft) count(leaf *verify.Leaf, from Origin, dims []kind.Dim, u use) error {
 	m, k := u.of, groupKey{meter: u.meter, from: from, agent: leaf.Agent, link: leaf.Link, by: d.groupOf(dims) + d.label}
+	if d.schedule.isFree(k, m, leaf.Time) {
+		return nil
+	}
 	k.era, k.plan = d.schedule.eraOf(k, m, leaf.Time), d.schedule.planOf(k, m, leaf.Time)
 	of := map[string]string{}
 	switch {

@@ -1,6 +1,7 @@
 package invoice
 
 import (
+	"slices"
 	"time"
 
 	"github.com/creto-systems/creto/ledger/verify"
@@ -47,11 +48,11 @@ func (d *Draft) BilledEvents(leaf *verify.Leaf, payload []byte) (list []BilledEv
 	add := func(part *verify.Leaf, e said, wanted func(use) bool) error {
 		uses, err := d.uses(part, e)
 		for _, u := range uses {
-			if u.of == nil || !wanted(u) {
+			if u.of == nil || !wanted(u) || d.isInTrial(account, u, leaf.Time) {
 				continue
 			}
 			n := u.of.priced(price.BigInt(u.Amount(kind.Sum)))
-			list = append(list, BilledEvent{leaf.ID, time.Unix(0, leaf.Time).UTC(), time.Unix(0, committed).UTC(), account, u.meter, n, e.dims})
+			list = append(list, BilledEvent{leaf.ID, time.Unix(0, leaf.Time).UTC(), time.Unix(0, committed).UTC(), account, u.meter, n, withoutIndex(e.dims)})
 		}
 		return err
 	}
@@ -62,4 +63,13 @@ func (d *Draft) BilledEvents(leaf *verify.Leaf, payload []byte) (list []BilledEv
 	}
 	err = add(leaf, e, func(u use) bool { return len(e.items) == 0 || !u.itemized() })
 	return list, err
+}
+
+// isInTrial reports whether the plan that prices a use has a trial at its time.
+func (d *Draft) isInTrial(account nhi.ID, u use, ns int64) bool {
+	return len(d.versions) > 0 && d.versions[0].schedule.isFree(groupKey{meter: u.meter, from: Origin{Account: account}}, u.of, ns)
+}
+
+func withoutIndex(dims []kind.Dim) []kind.Dim {
+	return slices.DeleteFunc(slices.Clone(dims), func(x kind.Dim) bool { return x.Name == kind.DimImported })
 }

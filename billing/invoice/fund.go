@@ -137,3 +137,13 @@ func (inv *Invoice) Drawdowns() (list []kind.Drawdown, err error) {
 	}
 	return list, nil
 }
+
+// SettlesFunds reports whether a customer's invoice moves or bills a fund, or has one with dates, whose
+// terms are settled in order.
+func (inv *Invoice) SettlesFunds() bool {
+	dated := func(f Fund) bool {
+		return !f.is(kind.Wallet) || !f.Start.IsZero() || !f.End.IsZero() || !f.Unbilled.IsZero()
+	}
+	moved := func(b Balance) bool { return !b.Added.IsZero() || !b.Returned.IsZero() || !b.Drawn.IsZero() }
+	return slices.ContainsFunc(inv.Terms.Funds, dated) || slices.ContainsFunc(inv.Balances, moved)
+}

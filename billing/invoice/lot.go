@@ -11,7 +11,7 @@ import (
 const (
 	StepEarlierVersions = "priced by earlier versions"
 	StepOtherVersions   = "share of other versions"
-	StepOtherTimes      = "share of the time with other prices"
+	StepOtherTimes      = "share of other times"
 )
 
 // lot is the usage that one version of a charge prices, with its cost.
@@ -21,6 +21,7 @@ type lot struct {
 	content   *price.Book
 	bill      price.Bill
 	recurring bool
+	bounded   *price.Charge // the charge with the minimum that is due, if the lot is of a version
 }
 
 // add appends a bill to the lot's.
@@ -102,12 +103,13 @@ func (d *Draft) versionLots(inv *Invoice, p Period) (list []*lot, err error) {
 			if err != nil {
 				return nil, err
 			}
+			l.bounded = v.schedule.prorated(c)
 			list, sums[key], last[key] = append(list, l), sums[key].Add(l.bill.Exact), l
 		}
 	}
 	for _, l := range list {
 		if key := (chargeKey{l.book.ID, l.charge.ID}); last[key] == l {
-			bound, err := l.content.Bound(l.charge, sums[key], l.moment)
+			bound, err := l.content.Bound(l.bounded, sums[key], l.moment)
 			if err != nil {
 				return nil, err
 			}

@@ -22,6 +22,13 @@ type Pricing struct {
 	// accounts under it whose usage is on the plan too.
 	Account string   `json:"account,omitempty"`
 	Below   []string `json:"below,omitempty"`
+	// Trial says that the usage of this time is free. Without Account, the sources have the trials.
+	Trial bool `json:"trial,omitempty"`
+	// Canceled says that the customer no longer has a subscription, so recurring meters are not billed.
+	Canceled bool `json:"canceled,omitempty"`
+	// Days of Of are the share of the period for which the book's minimums are due. Without Of, they are due in full.
+	Days int `json:"days,omitempty"`
+	Of   int `json:"of,omitempty"`
 
 	Content *price.Book `json:"-"` // see LoadBooks
 }
@@ -89,6 +96,8 @@ func checkPrices(prices []Pricing, last *price.Book) error {
 			return fmt.Errorf("read terms: price book %q with SHA-256 %s was not supplied", p.Book.ID, p.Book.SHA256)
 		case p.Content.Currency != last.Currency:
 			return fmt.Errorf("read terms: price book %q is in %s, but the invoice is in %s", p.Book.ID, p.Content.Currency, last.Currency)
+		case p.Days < 0 || p.Days > p.Of:
+			return fmt.Errorf("read terms: price book %q applies on %d of %d days", p.Book.ID, p.Days, p.Of)
 		case i > 0 && p.From.Before(prices[i-1].From):
 			return errors.New("read terms: the prices are not in time order")
 		}

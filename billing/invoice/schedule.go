@@ -118,7 +118,7 @@ func (s *schedule) eraOf(k groupKey, m *meterOf, ns int64) era {
 // planOf returns the account of the plan that has a peak or another value of the whole period, given the
 // time of its usage. It returns "" for sums, and for levels, which last and so can move between plans.
 func (s *schedule) planOf(k groupKey, m *meterOf, ns int64) string {
-	if s == nil || m.additive() || m.isWeighted() || m.def.Recurring {
+	if s == nil || m.additive() || m.lasts() {
 		return ""
 	}
 	return s.prices[s.at(k, ns)].Account
@@ -131,14 +131,33 @@ func (s *schedule) duration(until int64) int64 {
 	})
 }
 
-// durationFor returns for how many nanoseconds before a time the version prices a group.
-func (s *schedule) durationFor(k groupKey, until int64) int64 {
+// durationFor returns for how many nanoseconds before a time the version bills a group of a meter.
+func (s *schedule) durationFor(k groupKey, m *meterOf, until int64) int64 {
+	bills := func(p Pricing) bool {
+		return p.Book == s.own && !(m.lasts() && p.Trial || m.def.Recurring && p.Canceled)
+	}
 	return s.sum(until, func(x pricedTime) bool {
 		if k.plan == "" {
-			return s.prices[s.choose(k, x)].Book == s.own
+			return bills(s.prices[s.choose(k, x)])
 		}
-		return slices.ContainsFunc(s.prices[x.first:x.end], func(p Pricing) bool { return p.Book == s.own && p.Account == k.plan })
+		return slices.ContainsFunc(s.prices[x.first:x.end], func(p Pricing) bool { return bills(p) && p.Account == k.plan })
 	})
+}
+
+// isFree reports whether usage at a time is in the trial of the plan that prices it. A level still counts.
+func (s *schedule) isFree(k groupKey, m *meterOf, ns int64) bool {
+	return s != nil && !m.lasts() && s.prices[s.at(k, ns)].Trial
+}
+
+// prorated returns a charge with the part of its minimum that is due.
+func (s *schedule) prorated(c *price.Charge) *price.Charge {
+	p := s.prices[slices.IndexFunc(s.prices, func(p Pricing) bool { return p.Book == s.own })]
+	if c.Minimum == nil || p.Of == 0 {
+		return c
+	}
+	part := *c
+	part.Minimum = new(c.Minimum.Mul(price.Int(int64(p.Days))).QuoRound(price.Int(int64(p.Of)), sharePlaces, price.HalfUp))
+	return &part
 }
 
 func (s *schedule) sum(until int64, counts func(pricedTime) bool) (ns int64) {
@@ -152,18 +171,22 @@ func (s *schedule) sum(until int64, counts func(pricedTime) bool) (ns int64) {
 
 // isOthers reports whether a group of a meter that does not add up is on other plans for a whole period.
 func (s *schedule) isOthers(k groupKey, g *group, p Period) bool {
-	return s != nil && !g.meter.additive() && s.durationFor(k, p.To.UnixNano()) == 0
+	return s != nil && !g.meter.additive() && s.durationFor(k, g.meter, p.To.UnixNano()) == 0
 }
 
 // isWeighted reports whether a meter's value is a level that is averaged over time.
 func (m *meterOf) isWeighted() bool { return m.rule != nil && m.rule.Aggregation == kind.WeightedSum }
+
+// lasts reports whether a meter has a level, which stays until an event changes it. m can be nil.
+func (m *meterOf) lasts() bool { return m != nil && (m.isWeighted() || m.def.Recurring) }
 
 // ownShare returns the fraction part/whole that the version bills of a charge whose meter does not add
 // up. It is the share of the value that falls in the version's time. Only a weighted sum is not spread evenly.
 func (d *Draft) ownShare(c *charged, p Period) (part, whole price.Decimal) {
 	from, to := p.From.UnixNano(), p.To.UnixNano()
 	for k, units := range c.groups {
-		g, own := d.groups[k], d.schedule.durationFor(k, to)
+		g := d.groups[k]
+		own := d.schedule.durationFor(k, g.meter, to)
 		if !g.meter.isWeighted() {
 			part, whole = part.Add(units.Mul(price.Int(own))), whole.Add(units.Mul(price.Int(to-from)))
 			continue
@@ -173,7 +196,7 @@ func (d *Draft) ownShare(c *charged, p Period) (part, whole price.Decimal) {
 		if g.inOwnTime != nil {
 			inOwnTime.Merge(g.inOwnTime)
 		}
-		g.addChanges(inOwnTime, p, func(ns int64) int64 { return d.schedule.durationFor(k, ns) })
+		g.addChanges(inOwnTime, p, func(ns int64) int64 { return d.schedule.durationFor(k, g.meter, ns) })
 		part, whole = part.Add(price.BigInt(inOwnTime.ValueOver(0, own).Num)), whole.Add(price.BigInt(all.ValueOver(from, to).Num))
 	}
 	if whole.IsZero() {
@@ -190,6 +213,6 @@ func (s *schedule) addInOwnTime(k groupKey, g *group, u use) {
 	if g.inOwnTime == nil {
 		g.inOwnTime = u.of.newAggregate()
 	}
-	u.Time = s.durationFor(k, u.Time)
+	u.Time = s.durationFor(k, u.of, u.Time)
 	g.inOwnTime.Add(u.Sample)
 }

@@ -27,7 +27,7 @@ type Terms struct {
 	// Subscribed says that the customer had a plan with a price book in the period. Then what the book bills without usage is owed too;
 	// without such a plan, during a trial and after the end, only what was used is.
 	Subscribed bool `json:"subscribed,omitempty"`
-	// Prices is set if several books or versions apply within the log. The last is the invoice's book.
+	// Prices is set if several books or versions apply within the log, or one applies only in part. The last is the invoice's book.
 	Prices []Pricing `json:"prices,omitempty"`
 	// Charges has what the invoice uses of each of its books. Invoices of release 0.8 and earlier have none.
 	Charges []price.Excerpt `json:"charges,omitempty"`

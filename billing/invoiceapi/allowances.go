@@ -202,6 +202,17 @@ func (a *allowances) newCounter(ctx context.Context, list []invoice.Allowance, f
 	return draft, draft.Define(meters)
 }
 
+// newPricedCounter returns a draft with the meters of the books of some terms.
+func (a *allowances) newPricedCounter(ctx context.Context, book *price.Book, t *invoice.Terms, p part) (*invoice.Draft, error) {
+	all := invoice.AllCharges(book, t)
+	meters, err := a.definitions(ctx, all, p.from, p.to)
+	if err != nil {
+		return nil, err
+	}
+	draft := invoice.NewDraft(all)
+	return draft, draft.Define(meters)
+}
+
 // definitions returns what the tenant has defined a book's meters to be in [from, to).
 func (s *session) definitions(ctx context.Context, book *price.Book, from, to int64) (meters []aggregate.Meter, err error) {
 	for names := range slices.Chunk(invoice.Meters(book), catalog.MaxNames) {
@@ -475,6 +486,14 @@ func (a *allowances) cover(ctx context.Context, p part, list []invoice.Allowance
 		return nil, err
 	}
 	terms, sources := &invoice.Terms{Allowances: list}, span.newSources()
+	book, prices, err := a.overlappingPrices(ctx, p.from, p.to)
+	if book != nil {
+		terms.Prices = prices
+		draft, err = a.newPricedCounter(ctx, book, terms, p)
+	}
+	if err != nil {
+		return nil, err
+	}
 	span.addSources(sources, span.origins[a.customer], draft.Concerns)
 	terms.EventTime = a.eventTime(p.from, p.to, sources)
 	terms.Usage, err = a.usage(ctx, sources, p.issued)
@@ -486,7 +505,7 @@ func (a *allowances) cover(ctx context.Context, p part, list []invoice.Allowance
 			return nil
 		}))
 	}
-	if err = cmp.Or(err, draft.Bill(terms)); err != nil {
+	if err = cmp.Or(err, a.placeAccounts(ctx, a.customer, terms), draft.Bill(terms)); err != nil {
 		return nil, err
 	}
 	r, err := span.reader(terms, draft.Concerns)

@@ -196,22 +196,6 @@ func (s *session) bookOf(ref invoice.BookRef) (*price.Book, error) {
 	return s.book(hash)
 }
 
-// setSubscribed notes in which of some prices until a time a plan with a book is charged.
-func (s *session) setSubscribed(ctx context.Context, who nhi.ID, loc *time.Location, prices []invoice.Pricing, to int64) error {
-	subscriptions, err := s.client.subscriptionsOf(ctx, who)
-	for i, p := range prices {
-		until := to
-		if end := invoice.PricesEnd(prices, i); !end.IsZero() {
-			until = end.UnixNano()
-		}
-		prices[i].Subscribed = slices.ContainsFunc(subscriptions, func(sub *cretov1.Subscription) bool {
-			isOwn := p.Account == "" || p.Account == nhi.ID(sub.GetAccount()).String()
-			return isOwn && billing.DuesOf(s.view, loc, nhi.ID(sub.GetId()), p.From.UnixNano(), until).Book != nhi.Digest{}
-		})
-	}
-	return err
-}
-
 // lastBook returns the current version of the book of the customer's last invoice, or nil.
 func (b *batch) lastBook(ctx context.Context, j *job) (*cretov1.PriceBook, error) {
 	all, err := b.client.invoicesOf(ctx, j.customer.ID)

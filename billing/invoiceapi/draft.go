@@ -192,7 +192,8 @@ func (b *batch) prepare(ctx context.Context, j *job) error {
 	}
 	j.request.Customer, j.request.Details.Preview = &j.customer.ID, j.preview
 	log := &indexedLog{s: b.session, span: j.span, header: header, customer: j.customer.ID}
-	j.request.Log, j.request.PlaceAccounts = log, b.placeAccounts
+	j.request.Log = log
+	j.request.PlaceAccounts = func(t *invoice.Terms) error { return b.placeAccounts(ctx, j.customer.ID, t) }
 	j.service = b.newInvoicing(&j.warnings)
 	if err := b.reviewPrevious(ctx, j); err != nil {
 		return err
@@ -264,7 +265,8 @@ func (b *batch) setBook(ctx context.Context, j *job, issued []*cretov1.Invoice) 
 	if j.request.Book, j.request.Prices, err = b.loadPrices(spans, j.from); err != nil {
 		return false, err
 	}
-	return false, b.setSubscribed(ctx, j.customer.ID, j.loc, j.request.Prices, j.to)
+	j.request.Prices, err = b.applyPlans(ctx, j.customer.ID, j.loc, j.request.Book, j.request.Prices, j.from, j.to)
+	return false, err
 }
 
 // skip reports that the customer has nothing to bill.
@@ -357,7 +359,7 @@ func (b *batch) finish(ctx context.Context, j *job) error {
 	}
 	r := j.result()
 	r.Warnings = j.warnings
-	r.NothingToBill = len(inv.Items)+len(inv.Unpriced)+len(inv.Terms.Fees)+len(inv.Terms.Funds)+len(inv.Terms.Restated) == 0 && inv.Terms.Billed == nil
+	r.NothingToBill = len(inv.Items)+len(inv.Unpriced)+len(inv.Terms.Fees)+len(inv.Terms.Restated) == 0 && inv.Terms.Billed == nil && !inv.SettlesFunds()
 	if b.keepsTaxes && !r.NothingToBill {
 		if err := b.keepTaxes(ctx, j, inv); err != nil {
 			return err

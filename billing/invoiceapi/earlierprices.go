@@ -105,7 +105,8 @@ func (r *restater) newRates(ctx context.Context, x *stretch, spans []versionSpan
 	if out.meters, err = r.definitions(ctx, invoice.AllCharges(out.book, &invoice.Terms{Prices: out.prices}), x.period, x.to); err != nil {
 		return out, err
 	}
-	return out, r.setSubscribed(ctx, r.customer, r.loc, out.prices, x.to)
+	out.prices, err = r.applyPlans(ctx, r.customer, r.loc, out.book, out.prices, x.period, x.to)
+	return out, err
 }
 
 // keptRates returns the stated prices of a stretch, unless a backdated subscription has given it another book.
@@ -137,8 +138,10 @@ func (r *restater) keptRates(ctx context.Context, x *stretch, stated statedRates
 	if out.book, err = r.bookOf(stated.book); err != nil {
 		return out, err
 	}
-	out.prices, out.meters = terms.Prices, stated.meters
-	return out, r.setSubscribed(ctx, r.customer, r.loc, out.prices, x.to)
+	if out.prices, out.meters = terms.Prices, stated.meters; stated.known != 0 {
+		out.prices, err = r.applyPlans(ctx, r.customer, r.loc, out.book, out.prices, x.period, x.to)
+	}
+	return out, err
 }
 
 // changedBooks returns the books that the plans now give a stretch. It returns nil if they gave the same

@@ -32,6 +32,7 @@ type facts struct {
 type takeBack struct {
 	index, target uint64
 	time          int64
+	account       nhi.ID // of the target; zero if the leaf does not say
 
 	resolved bool
 	used     int64 // when the target happened; 0 if that is pruned or lost
@@ -60,7 +61,7 @@ func (s *session) takenBack(ctx context.Context) ([]*takeBack, error) {
 	for _, name := range []string{kind.Reverse, ledger.KindVoid} {
 		err := s.client.EachAccepted(ctx, s.tenant.ID, name, 0, 0, func(leaf *verify.Leaf, _ []byte) error {
 			if target, ok := invoice.TakenBack(leaf); ok {
-				list = append(list, &takeBack{index: leaf.Index, target: target, time: leaf.Time})
+				list = append(list, &takeBack{index: leaf.Index, target: target, time: leaf.Time, account: leaf.Account})
 			}
 			return nil
 		})

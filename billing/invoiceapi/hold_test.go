@@ -99,7 +99,7 @@ func TestTrialThatIsShortenedAfterPruningStopsItsCustomer(t *testing.T) {
 	w.wantPruned(true, free)
 	trial.TrialEnd = day(time.January, 10)
 	w.do(kind.SubscriptionSet, trial)
-	w.goToDay(time.June, 2)
+	w.pruneOn(time.June, 2)
 	if _, err := w.service.IssueInvoice(t.Context(), w.request(acme, "2026-05")); err == nil || !strings.Contains(err.Error(), "retention has removed") {
 		t.Errorf("got %v, want an error about January's usage", err)
 	}

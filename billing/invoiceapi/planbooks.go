@@ -13,6 +13,7 @@ import (
 	"github.com/creto-systems/creto/meter/customer"
 	"github.com/creto-systems/creto/meter/versions"
 	"github.com/creto-systems/creto/nhi"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
 // This file finds the ID of the price book that a customer's plans give each time.
@@ -153,15 +154,20 @@ func (s *session) planBooks(ctx context.Context, who nhi.ID, from, to int64, boo
 }
 
 // placeAccounts notes which of the plans that run at the same time each account's usage is on: that of the
-// nearest account above it.
-func (s *session) placeAccounts(t *invoice.Terms) error {
+// nearest account above it. The prices then have the trials, in place of the sources.
+func (s *session) placeAccounts(ctx context.Context, who nhi.ID, t *invoice.Terms) error {
 	if !slices.ContainsFunc(t.Prices, func(p invoice.Pricing) bool { return p.Account != "" }) {
 		return nil
+	}
+	subscriptions, err := s.client.subscriptionsOf(ctx, who)
+	if err != nil {
+		return err
 	}
 	for i := range t.Prices {
 		t.Prices[i].Below = nil
 	}
-	for _, source := range t.Usage {
+	for n, source := range t.Usage {
+		s.keepCanceledTrial(&t.Usage[n], subscriptions)
 		name := cmp.Or(source.At, source.Account)
 		account, err := nhi.ParseID(name)
 		if err != nil {
@@ -180,4 +186,16 @@ func (s *session) placeAccounts(t *invoice.Terms) error {
 		}
 	}
 	return nil
+}
+
+// keepCanceledTrial limits a source's trial to the time after its subscription was canceled, which no prices have.
+func (s *session) keepCanceledTrial(source *invoice.Source, subscriptions []*cretov1.Subscription) {
+	start, end := source.TrialTime()
+	source.Trial, source.From = "", ""
+	for _, sub := range subscriptions {
+		last, _, ok := customer.InForce(s.view, nhi.ID(sub.GetId()), versions.Latest, billing.Forever)
+		if ok && last.Start == start && last.TrialEnd == end && last.Standing == customer.Canceled && last.From < end {
+			source.Trial, source.From = formatTime(last.From), formatTime(end)
+		}
+	}
 }

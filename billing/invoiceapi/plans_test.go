@@ -2,6 +2,7 @@ package invoiceapi
 
 import (
 	"testing"
+	"time"
 
 	"github.com/creto-systems/creto/ledger/ledgertest"
 	"github.com/creto-systems/creto/meter/kind"
@@ -15,10 +16,12 @@ func (w *world) addAccount(name string, parent nhi.ID) nhi.ID {
 }
 
 // addPlan gives a customer a second subscription, at a new account under its own.
-func (w *world) addPlan(who nhi.ID, book *price.Book) (account nhi.ID) {
+func (w *world) addPlan(who nhi.ID, book *price.Book) nhi.ID { return w.addTrial(who, book, 0) }
+
+func (w *world) addTrial(who nhi.ID, book *price.Book, end int64) (account nhi.ID) {
 	account = w.addAccount("account of "+book.ID, who)
 	w.do(kind.PlanSet, kind.PlanBody{Name: book.ID, Version: 1, Currency: "EUR", Months: 1, Book: book.Hash()})
-	w.do(kind.SubscriptionSet, kind.SubscriptionBody{ID: account, Customer: who, Account: account, Plan: book.ID, Change: kind.ChangeNow})
+	w.do(kind.SubscriptionSet, kind.SubscriptionBody{ID: account, Customer: who, Account: account, Plan: book.ID, Change: kind.ChangeNow, TrialEnd: end})
 	return account
 }
 
@@ -91,4 +94,77 @@ func TestLevelHasThePricesOfItsTime(t *testing.T) {
 		w.Now = day(3, 2)
 		w.wantVerified(w.issue(acme, "2026-02"), "129.00") // 31 × (7 × 1 + 21 × 5) / 28 + 2 × 14 × 5 / 28
 	}
+}
+
+// The main plan's periods begin on the 20th, and include 50 tokens.
+func TestTrialFreesWhatItsPlanPrices(t *testing.T) {
+	w := newWorld(t)
+	acme := w.addCustomer("acme")
+	main := w.sell("main", 1, "meter: tokens, tiers: [{price: 1}]")
+	w.do(kind.PlanSet, kind.PlanBody{Name: "main", Version: 1, Currency: "EUR", Months: 1, Book: main.Hash(), Included: []kind.Included{{Meter: "tokens", Amount: 50}}})
+	w.Now = day(1, 20)
+	w.do(kind.SubscriptionSet, kind.SubscriptionBody{ID: ledgertest.ID("sub"), Customer: acme, Plan: "main", Change: kind.ChangeNow})
+	addOn := w.addTrial(acme, w.sell("second", 1, "meter: calls, tiers: [{price: 100}]"), day(1, 25))
+	w.use(acme, "calls", 7)
+	w.use(addOn, "tokens", 30)
+	w.Now = day(1, 26)
+	w.use(acme, "calls", 1)
+	w.Now = day(2, 2)
+	w.wantVerified(w.issue(acme, "2026-01"), "100.00")
+	w.use(acme, "tokens", 30)
+	w.Now = day(3, 2)
+	w.wantVerified(w.issue(acme, "2026-02"), "10.00")
+}
+
+func TestCanceledCustomerPaysForNoLevel(t *testing.T) {
+	w := newWorld(t)
+	acme := w.addCustomer("acme")
+	w.do(kind.MeterDefine, kind.MeterBody{Name: "seats", Version: 1, Unit: "seat", Aggregation: kind.WeightedSum, Recurring: true})
+	book := w.sell("team", 1, "meter: seats, tiers: [{price: 28}]")
+	w.movePlan(acme, book, kind.SubscriptionBody{Change: kind.ChangeNow})
+	w.use(acme, "seats", 5)
+	w.Now = day(2, 2)
+	w.wantVerified(w.issue(acme, "2026-01"), "140.00")
+	w.Now = day(2, 11)
+	w.do(kind.SubscriptionCancel, kind.StandingBody{Subscription: ledgertest.ID("sub"), Change: kind.ChangeProrated})
+	w.Now = day(3, 2)
+	w.wantVerified(w.issue(acme, "2026-02"), "50.00")
+	w.Now = day(4, 16)
+	if r := must(w.service.IssueInvoice(t.Context(), w.request(acme, "2026-03")))(t); !r.GetNothingToBill() {
+		t.Errorf("got %v for March, want nothing to bill", r)
+	}
+	w.do(kind.SubscriptionSet, kind.SubscriptionBody{ID: ledgertest.ID("again"), Customer: acme, Plan: book.ID, Change: kind.ChangeNow})
+	w.Now = day(5, 2)
+	w.wantVerified(w.issue(acme, "2026-04"), "70.00")
+}
+
+func TestMinimumIsDueForThePaidDays(t *testing.T) {
+	w := newWorld(t)
+	acme := w.addCustomer("acme")
+	book := w.sell("team", 1, "meter: tokens, tiers: [{price: 1}], minimum: 100")
+	w.Now = day(2, 15)
+	w.movePlan(acme, book, kind.SubscriptionBody{Change: kind.ChangeNow})
+	w.use(acme, "tokens", 5)
+	w.Now = day(3, 2)
+	w.wantVerified(w.issue(acme, "2026-02"), "50.00")
+	w.useAt(day(2, 20), acme, "tokens", 55)
+	w.Now = day(4, 6) + int64(time.Hour)
+	w.wantVerified(w.issue(acme, "2026-03"), "110.00")
+	w.do(kind.SubscriptionCancel, kind.StandingBody{Subscription: ledgertest.ID("sub"), Change: kind.ChangeProrated})
+	w.Now = day(5, 2)
+	w.wantVerified(w.issue(acme, "2026-04"), "20.00")
+	w.use(acme, "tokens", 3)
+	w.Now = day(6, 2)
+	w.wantVerified(w.issue(acme, "2026-05"), "3.00")
+}
+
+func TestIdleWalletNeedsNoInvoice(t *testing.T) {
+	w, who, _ := newBilled(t, kind.FundBody{Type: kind.Wallet, Amount: 1000})
+	w.Now = day(3, 2)
+	if r := must(w.service.IssueInvoice(t.Context(), w.request(who, "2026-02")))(t); !r.GetNothingToBill() {
+		t.Errorf("got %v for February, want nothing to bill", r)
+	}
+	w.use(who, "tokens", 120)
+	w.Now = day(4, 2)
+	w.wantVerified(w.issue(who, "2026-03"), "1.00")
 }

@@ -72,7 +72,7 @@ func TestChangeOfPlanKeepsEarlierPrices(t *testing.T) {
 	w.movePlan(acme, cheap, kind.SubscriptionBody{Change: kind.ChangeProrated})
 	w.use(acme, "tokens", 5)
 	w.Now = day(2, 2)
-	inv := w.wantVerified(w.issue(acme, "2026-01"), "2208.00")
+	inv := w.wantVerified(w.issue(acme, "2026-01"), "2205.00")
 	if rows := must(inv.Rows())(t); !strings.Contains(rows[0].About, "price book dear") {
 		t.Errorf("got %q about the first row, want its book", rows[0].About)
 	}

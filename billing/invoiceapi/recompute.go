@@ -79,7 +79,7 @@ func (r *restater) compute(ctx context.Context, x *stretch, b *basis, funds []in
 		t.Usage, err = b.usage(ctx, sources, x.doc)
 	}
 	if err == nil {
-		err = r.placeAccounts(t)
+		err = r.placeAccounts(ctx, r.customer, t)
 	}
 	if err == nil {
 		err = r.addPlans(ctx, x, b, log, book, meters, t)

@@ -248,7 +248,7 @@ func (r *restater) touch(ctx context.Context, list []*stretch) error {
 			mark(t.used, t.used+1, causeReversal)
 		}
 		for _, t := range r.reversals {
-			if t.index >= known.reversals && t.used == 0 && t.target < record.GetEndIndex() {
+			if t.index >= known.reversals && t.used == 0 && t.target < record.GetEndIndex() && r.mayHavePaid(t) {
 				r.warn(invoicing.Notice, "reversed leaf %d has been pruned or lost; if it was this customer's usage, refund it with `creto invoice credit`", t.target)
 			}
 		}
@@ -288,6 +288,11 @@ func (r *restater) touch(ctx context.Context, list []*stretch) error {
 		}
 	}
 	return r.touchUninvoiced(ctx, list[slices.Index(list, last)+1:], slices.ContainsFunc(list, func(x *stretch) bool { return x.touched }))
+}
+
+// mayHavePaid reports whether a reversal whose target is gone can be of the customer's usage.
+func (r *restater) mayHavePaid(t *takeBack) bool {
+	return t.account.IsZero() || r.payerOf(invoice.Origin{Account: t.account}, t.target) == r.customer
 }
 
 // isContinued reports whether an invoice's billing period goes on after it, or will with the new one.

@@ -502,7 +502,7 @@ func (s *story) compare(last *invoice.Invoice) {
 	if got.Cmp(want) != 0 && (last != nil || got.Cmp(want) > 0) {
 		panic(fmt.Sprintf("the invoices add up to %s, want %s", got.FloatString(2), want.FloatString(2)))
 	}
-	if s.a.credit != nil && number(last.Balances[0].Closing.String()).Cmp(big.NewRat(left, 100)) != 0 {
+	if s.a.credit != nil && last != nil && number(last.Balances[0].Closing.String()).Cmp(big.NewRat(left, 100)) != 0 {
 		panic(fmt.Sprintf("the credit is %s, want %d cents", last.Balances[0].Closing, left))
 	}
 }
