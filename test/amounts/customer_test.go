@@ -148,7 +148,7 @@ func (s *story) reportLate() bool {
 
 // use reports usage with its sender's time.
 func (s *story) use(external bool, at time.Time) bool {
-	u, p := &use{at: s.now, units: int64(1 + s.random.IntN(60)), external: external}, s.p
+	u, p := &use{at: s.now, units: int64(1 + s.random.IntN(60)), external: external, beforeUpgrade: !s.upgraded}, s.p
 	if s.upgraded && s.now.Sub(at) <= 35*day {
 		u.at = at
 	}

@@ -25,6 +25,7 @@ type use struct {
 	units              int64
 	external, reversed bool
 	extra, onAddOn     bool // of the meter that no plan includes; at the add-on's account
+	beforeUpgrade      bool // it was reported then
 }
 
 // addOn is a second subscription, without a fee. It starts while the first one runs, and does not end.
@@ -200,14 +201,25 @@ func (a *account) price(u *use, before, units int64) int64 {
 	return factor * (high*t.high + (units-high)*t.other)
 }
 
-// charges returns what each month's usage costs, without the units that a trial or a plan includes.
+// charges returns what is owed for each month's usage. Of an unbilled month, that is what its late usage adds.
 func (a *account) charges() map[time.Time]int64 {
+	byMonth := a.cost(a.usage)
+	for month, cents := range a.cost(slices.DeleteFunc(slices.Clone(a.usage), func(u *use) bool { return !u.beforeUpgrade })) {
+		if a.unbilled[month] {
+			byMonth[month] -= cents
+		}
+	}
+	return byMonth
+}
+
+// cost returns what some usage costs in each month, without the units that a trial or a plan includes.
+func (a *account) cost(usage []*use) map[time.Time]int64 {
 	type tiers struct {
 		month time.Time
 		book  int
 	}
 	byMonth, used, counted := map[time.Time]int64{}, map[int]int64{}, map[tiers]int64{}
-	for _, u := range slices.SortedStableFunc(slices.Values(a.usage), func(x, y *use) int { return x.at.Compare(y.at) }) {
+	for _, u := range slices.SortedStableFunc(slices.Values(usage), func(x, y *use) int { return x.at.Compare(y.at) }) {
 		inTrial := a.plan != nil && !u.at.Before(a.plan.start) && u.at.Before(a.plan.trialEnd)
 		if u.reversed || u.external && !a.assigned || inTrial && !u.onAddOn {
 			continue
@@ -219,11 +231,9 @@ func (a *account) charges() map[time.Time]int64 {
 		period, units := a.included(u.at)
 		free := min(u.units, max(0, units-used[period]))
 		used[period] += free
-		if month := a.month(u.at); !a.unbilled[month] {
-			k := tiers{month, a.bookOf(u)}
-			byMonth[month] += a.price(u, counted[k], u.units-free)
-			counted[k] += u.units - free
-		}
+		k := tiers{a.month(u.at), a.bookOf(u)}
+		byMonth[k.month] += a.price(u, counted[k], u.units-free)
+		counted[k] += u.units - free
 	}
 	return byMonth
 }
