@@ -121,6 +121,7 @@ func playRecorded(t *testing.T, steps []step, m mutation, recorded []json.RawMes
 	defer cleanups.run()
 	p, stop := newProduct(cleanups, active)
 	defer stop()
+	p.keepsIndices = slices.Contains(steps, storedInvoices) && slices.Contains(steps, invoicesOnly)
 	r = &run{p: p, mutation: m, recorded: recorded, seen: map[string]int{}}
 	defer func() {
 		switch e := recover().(type) {

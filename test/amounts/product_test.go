@@ -64,6 +64,8 @@ type product struct {
 	link                *ledgertest.Link
 	token               nhi.Digest
 	tokenDay            int64
+
+	keepsIndices bool // the log has as many leaves as in release 0.8, so a second book stays inactive
 }
 
 func must[T any](v T, err error) T {
@@ -215,7 +217,7 @@ func (p *product) approve(text string) *price.Book {
 	body := must(invoicing.BookBody(book))
 	p.do(kind.BookPropose, body)
 	p.do(kind.BookStore, kind.BookTextBody{SHA256: body.SHA256, Parts: 1, Text: book.Canonical()})
-	if r := p.Submit(p.Event(p.ada, kind.BookActivate, body))[0]; !r.Outcome.Accepted() { // a second book needs its kind
+	if r := p.Submit(p.Event(p.ada, kind.BookActivate, body))[0]; !r.Outcome.Accepted() && !p.keepsIndices { // a second book needs its kind
 		p.do(kind.BookMark, kind.MarkBody{SHA256: body.SHA256, ID: body.ID})
 		p.accepted(p.Submit(p.Event(p.ada, kind.BookActivate, body))[0])
 	}
