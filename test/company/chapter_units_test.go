@@ -16,10 +16,10 @@ charges:
 `
 
 // amountsWithUnits: a render farm reports hours with two decimal places. A bare 150 can be 150 or 1.5
-// hours, so it is refused. With units, 4 hours cost 8 USD. The admin and Rita from finance have only
+// hours, so it is refused. With units, 4 hours cost 8 USD. The admin and Renata from finance have only
 // their logins and passkeys.
 func amountsWithUnits(t *testing.T, c *company) {
-	admin, finance := c.admin, c.hireInto(t, "rita", "fin")
+	admin, finance := c.admin, c.hireInto(t, "renata", "fin")
 	admin.loginAs(t, "tenant-admin")
 	admin.change(t, "meter define render_hours --unit h --scale 2")
 	publishSellingPrices(t, c, finance, "rendering", renderingPrices)
