@@ -233,4 +233,8 @@ const (
 	UsageTime      = V9 // an invoice counts usage at its sender's time
 
 	BillingHolds = V9 // retention keeps uninvoiced usage, and the events of recurring meters
+
+	Releases       = V9 // a tenant admin's passkey can release a reservation
+	RestoreSeries  = V9 // a restore starts new series of invoice numbers and a new range of lease IDs
+	RestoreReviews = V9 // a restore records what it has lost, and holds each tenant until an admin has reviewed it
 )
