@@ -33,20 +33,21 @@ const leaseByToken = 1
 // LeaseState says where a lease stands.
 type LeaseState uint8
 
-// The states of a lease. An expired lease still holds what its holder has not accounted for; only Closed and WrittenOff
-// have given it back.
+// The states of a lease. An expired lease still holds what its holder has not accounted for. A released lease holds
+// nothing, but its holder can still settle and close it.
 const (
 	LeaseOpen       LeaseState = 1
 	LeaseExpired    LeaseState = 2
 	LeaseClosed     LeaseState = 3
 	LeaseWrittenOff LeaseState = 4
+	LeaseReleased   LeaseState = 5
 )
 
-var leaseStateNames = [...]string{LeaseOpen: "open", LeaseExpired: "expired", LeaseClosed: "closed", LeaseWrittenOff: "written_off"}
+var leaseStateNames = [...]string{LeaseOpen: "open", LeaseExpired: "expired", LeaseClosed: "closed", LeaseWrittenOff: "written_off", LeaseReleased: "released"}
 
 // String returns the name used in APIs.
 func (s LeaseState) String() string {
-	if s >= LeaseOpen && s <= LeaseWrittenOff {
+	if s >= LeaseOpen && s <= LeaseReleased {
 		return leaseStateNames[s]
 	}
 	return "unknown"
@@ -54,6 +55,9 @@ func (s LeaseState) String() string {
 
 // holdsUnits says whether counters still count the lease as open.
 func (s LeaseState) holdsUnits() bool { return s == LeaseOpen || s == LeaseExpired }
+
+// Ended reports whether the lease's total has been stated.
+func (s LeaseState) Ended() bool { return s == LeaseClosed || s == LeaseWrittenOff }
 
 // Lease is a right to spend up to Granted of a meter at an account. It belongs for ever to the period instances of its
 // grant, and is charged to the levels that stood above the account then.
@@ -416,7 +420,7 @@ func ownLease(v ledger.View, ev *ledger.Event, id uint64) (*Lease, *Refusal) {
 		return nil, refusal(verify.OutcomeNotFound, "the lease does not exist")
 	case l.Holder != ev.Agent:
 		return nil, refusal(verify.OutcomeUnauthorized, "the lease is held by somebody else")
-	case ev.Lost && !l.State.holdsUnits(): // the close has stated the total
+	case ev.Lost && l.State.Ended(): // the close has stated the total
 		return nil, refusal(verify.OutcomeClosed, "the lease was closed after the restore")
 	case ev.Gateway != nil && !ev.Lost && !l.ByToken:
 		return nil, refusal(verify.OutcomeUnauthorized, "a lease that was reserved with a key cannot be closed with a token")
@@ -429,7 +433,7 @@ func ownLease(v ledger.View, ev *ledger.Event, id uint64) (*Lease, *Refusal) {
 // spendLease charges amount to the counters of a lease and returns how much of it was beyond the grant. A statement of what
 // was spent is never refused or dropped:
 //
-//   - Within the grant it goes from open to charged.
+//   - Within the grant it goes from open to charged. After a release, it is charged as far as there is room.
 //   - Beyond the grant, and once the lease is closed, it goes to excess as far as an ask of the same lease and size could
 //     have had it: what every blocking level has room for, and at most as much again as was granted. That last bound does not
 //     apply to money or to a token's reservation.
@@ -438,16 +442,16 @@ func ownLease(v ledger.View, ev *ledger.Event, id uint64) (*Lease, *Refusal) {
 // Where the counter held nothing, what is charged elsewhere is excess.
 func (c *charges) spendLease(l *Lease, amount uint64) (over uint64) {
 	c.spendCosts(l, amount)
-	in := uint64(0)
-	if l.State.holdsUnits() {
-		in = min(amount, l.unsettled())
-	}
-	over = amount - in
 	var buf [MaxCounters]int
 	list := buf[:0]
 	for i := range l.charges {
 		list = append(list, c.loadLease(l, i))
 	}
+	in := min(amount, l.Held())
+	if l.State == LeaseReleased {
+		in = c.holdAgain(list, min(amount, l.unsettled()))
+	}
+	over = amount - in
 	take := over
 	if _, money := kind.MoneyCurrency(l.Meter); !l.ByToken && (!money || c.v.Active() < level.Budgets) {
 		take = min(over, l.Granted-l.Taken)
@@ -531,7 +535,7 @@ func (m *Meter) decideClose(v ledger.View, ev *ledger.Event, at ledger.Stamp) le
 			return r.Decision()
 		}
 	}
-	if !l.State.holdsUnits() {
+	if l.State.Ended() {
 		return refuse(verify.OutcomeClosed, "the lease is closed")
 	}
 	// A lease of which more was claimed than one statement can say is closed by the highest that one can.
@@ -542,21 +546,8 @@ func (m *Meter) decideClose(v ledger.View, ev *ledger.Event, at ledger.Stamp) le
 	c := m.charges(v, at)
 	rest := subSat(b.Spent, known)
 	c.spendLease(l, rest)
-	var d ledger.Decision
-	returned := l.unsettled()
-	for _, part := range l.parts() {
-		for i := range part.charges {
-			if part.charges[i].holds {
-				k := &c.counters[c.loadLease(part, i)]
-				c.release(k, part.unsettled())
-				k.give(part.unsettled(), part.drawn[i])
-			}
-		}
-	}
-	if l.State == LeaseOpen {
-		d.Timers = []ledger.Timer{l.timer(true)}
-	}
-	l.State = state
+	returned := l.Held()
+	d := ledger.Decision{Timers: c.free(l, state)}
 	d.Lease = &verify.LeaseRef{ID: l.ID, From: l.Next, To: l.Next}
 	if rest > 0 {
 		d.Quantities = []verify.Quantity{{Meter: l.Meter, N: rest}}

@@ -45,6 +45,7 @@ func (m *Meter) Kinds() []ledger.Kind {
 		{Name: kind.Settle, Class: ledger.Fact, Handler: m, Cites: citesLease, Open: openLease, Check: check(checkBody(kind.DecodeSettleBody))},
 		{Name: kind.Close, Class: ledger.Fact, Handler: m, InApply: true, Tokens: true, TokensSince: level.Budgets, Cites: citesLease, Check: check(checkBody(kind.DecodeCloseBody))},
 		{Name: kind.WriteOff, Right: viaSet, Class: ledger.Ask, Handler: m, Cedar: true, InApply: true, Check: check(checkBody(kind.DecodeCloseBody))},
+		{Name: kind.Release, Since: level.Releases, Class: ledger.Ask, Handler: m, InApply: true, Check: check(checkBody(kind.DecodeReleaseBody))},
 		{Name: kind.Renumber, Since: level.LeaseIDs, Class: ledger.Ask, Handler: m, InApply: true, Check: check(func(b []byte) error { return canon.Unmarshal(b, new(struct{})) })},
 		{Name: kind.Reverse, Right: admin, Since: level.Reversals, Class: ledger.Ask, Handler: m, Cedar: true, InApply: true, Check: check(checkBody(kind.DecodeReverseBody))},
 		{Name: kind.ImportUsage, Right: admin, Since: level.ImportedUsage, Class: ledger.Ask, Handler: m, Cedar: true, Check: check(checkBody(kind.DecodeImportBody))},
@@ -85,6 +86,8 @@ func (m *Meter) Decide(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.
 		return m.decideSettle(v, ev, at)
 	case kind.Close, kind.WriteOff:
 		return m.decideClose(v, ev, at)
+	case kind.Release:
+		return m.decideRelease(v, ev, at)
 	case kind.Renumber:
 		return decideRenumber(v, ev, at)
 	case kind.Reverse:

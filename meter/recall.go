@@ -49,7 +49,7 @@ func (m *Meter) Recall(v ledger.View, l *Lease, at int64, shortages map[Shortage
 	}
 	c := m.charges(v, ledger.Stamp{Time: at})
 	defer c.recycle()
-	if l.State == LeaseWrittenOff || c.open(l.Account, nil, false) != nil {
+	if l.State == LeaseWrittenOff || l.State == LeaseReleased || c.open(l.Account, nil, false) != nil {
 		return kind.RecallClosed
 	}
 	var buf [MaxCounters]int

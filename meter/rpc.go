@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"math"
+	"strconv"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -260,6 +261,38 @@ func (s *service) GetLease(ctx context.Context, req *cretov1.GetLeaseRequest) (*
 		res = &cretov1.GetLeaseResponse{
 			LeaseId: l.ID, Account: l.Account[:], Meter: l.Meter, Holder: l.Holder[:], Granted: l.Granted, Settled: l.Settled,
 			OverClaim: l.Over, ExpiresNs: l.Expires, State: l.State.String(), Read: info,
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, toStatus(err)
+	}
+	return res, nil
+}
+
+// ListReservations pages through the leases that hold units. The cursor is the ID to continue at.
+func (s *service) ListReservations(ctx context.Context, req *cretov1.ListReservationsRequest) (*cretov1.ListReservationsResponse, error) {
+	tenant, err := rpcarg.ID("tenant", req.GetTenant())
+	if err != nil {
+		return nil, err
+	}
+	var from uint64
+	if req.GetCursor() != "" {
+		if from, err = strconv.ParseUint(req.GetCursor(), 10, 64); err != nil {
+			return nil, rpcarg.ErrCursor
+		}
+	}
+	res := &cretov1.ListReservationsResponse{}
+	err = s.reads.View(ctx, tenant, cretov1.Consistency_CONSISTENCY_UNSPECIFIED, func(v ledger.View, info *cretov1.ReadInfo) error {
+		leases, next := HeldLeases(v, from, rpcarg.PageSize(req.GetPageSize()))
+		res.Read = info
+		for _, l := range leases {
+			res.Reservations = append(res.Reservations, &cretov1.HeldReservation{
+				Id: l.ID, Holder: l.Holder[:], Account: l.Account[:], Meter: l.Meter, Held: l.Held(), GrantedAtNs: l.GrantedAt, ExpiresNs: l.Expires,
+			})
+		}
+		if next != 0 {
+			res.NextCursor = strconv.FormatUint(next, 10)
 		}
 		return nil
 	})

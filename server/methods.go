@@ -109,6 +109,7 @@ var methods = map[string]rule{
 	cretov1.MeterService_QueryDelegation_FullMethodName:  of(roles.MeterRead),
 	cretov1.MeterService_StreamDelegation_FullMethodName: of(roles.MeterRead),
 	cretov1.MeterService_ListAccounts_FullMethodName:     of(roles.MeterRead),
+	cretov1.MeterService_ListReservations_FullMethodName: of(roles.MeterRead),
 	cretov1.MeterService_GetLease_FullMethodName:         of(roles.MeterRead),
 
 	// The ledger checks the token of a write again.

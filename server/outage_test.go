@@ -233,6 +233,7 @@ func (c *cluster) outageCalls(i int) []outageCall {
 		{row: "MeterService.QueryUsage stale", as: token, req: &cretov1.QueryUsageRequest{Tenant: tenant, FromTimeNs: 1, ToTimeNs: now, Consistency: stale}},
 		{row: "MeterService.StreamUsage stale", as: token, req: &cretov1.QueryUsageRequest{Tenant: tenant, FromTimeNs: 1, ToTimeNs: now, Consistency: stale}},
 		{row: "MeterService.ListAccounts", as: token, req: &cretov1.ListAccountsRequest{Tenant: tenant}},
+		{row: "MeterService.ListReservations", as: token, req: &cretov1.ListReservationsRequest{Tenant: tenant}},
 		{row: "MeterService.GetLease", as: token, req: &cretov1.GetLeaseRequest{Tenant: tenant, LeaseId: leased.GetIndex()}},
 
 		{row: "CostService.QueryCost", as: token, req: &cretov1.QueryCostRequest{Tenant: tenant, Book: priceBook}},

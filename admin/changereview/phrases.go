@@ -49,6 +49,7 @@ var objects = map[string]string{
 	"quota.account.move":      " {Account} to {Parent}",
 	"quota.correct":           " of {Account}",
 	"quota.grant":             "[ of {Amount}] for {Account}",
+	"quota.release":           " {Lease}",
 	"quota.share":             " of {Account} with {For}: {Amount:none}",
 	"quota.writeoff":          " {Lease}",
 	"restore.coverage":        ": from {From} to {Through}",

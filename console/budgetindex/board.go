@@ -128,7 +128,7 @@ func (b *Board) update(ctx context.Context, s State) error {
 // administrative lists the prefixes of the kinds that can change budgets other than those of their own
 // account and delegation, or who owns them.
 var administrative = []string{
-	kind.Account, subaccount.KindCreate, kind.Set, kind.Raise, kind.Credit, kind.Correct, kind.Share, kind.WriteOff, kind.CallReprice,
+	kind.Account, subaccount.KindCreate, kind.Set, kind.Raise, kind.Credit, kind.Correct, kind.Share, kind.WriteOff, kind.Release, kind.CallReprice,
 	"admin.role.", "delegation.", "identity.", "meter.", "usage.reverse",
 	"system.recovered", "system.restored", "system.tenant.", "system.void", oversightkind.SetManagers,
 }

@@ -123,6 +123,7 @@ var table = map[string]Row{
 	"quota.correct":        {Confirmable: 7, Exempt: Always},
 	"quota.grant":          {Confirmable: 4, Confirmed: Directly, Exempt: Always},
 	"quota.raise":          {Confirmable: 4, Confirmed: Directly, Exempt: Always},
+	"quota.release":        {Confirmable: 9, Confirmed: Directly, Exempt: Always, Signers: DelegatedAdmins},
 	"quota.renumber":       {Confirmable: 8, Exempt: Always},
 	"quota.set":            {Confirmable: 4, Confirmed: Directly, Exempt: Always},
 	"quota.settle":         {Exempt: Always},

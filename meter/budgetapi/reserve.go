@@ -208,7 +208,7 @@ func (s *service) Settle(ctx context.Context, req *cretov1.SettleRequest) (*cret
 		ReservationId: lease.ID, Spent: u.format(amount), Released: u.format(lease.Granted - within), Over: u.format(amount - within),
 		Currency: u.currency, Meter: u.meter,
 	}
-	if lease.State == meter.LeaseOpen || lease.State == meter.LeaseExpired {
+	if !lease.State.Ended() {
 		body, err := kind.CloseBody{Lease: lease.ID, Spent: amount}.Encode()
 		if err != nil {
 			return nil, invalid(err)

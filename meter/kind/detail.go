@@ -80,7 +80,7 @@ func DecodeGrant(detail []byte) (*Grant, error) {
 	return &g, nil
 }
 
-// Closed is the detail of an accepted `quota.close` or `quota.writeoff`, canonical CBOR.
+// Closed is the detail of an accepted `quota.close`, `quota.writeoff` or `quota.release`, canonical CBOR.
 type Closed struct {
 	Lease    uint64 `cbor:"1,keyasint"`
 	Settled  uint64 `cbor:"2,keyasint"` // spent within the grant

@@ -17,6 +17,7 @@ const (
 	Settle   = "quota.settle"
 	Close    = "quota.close"
 	WriteOff = "quota.writeoff"
+	Release  = "quota.release"
 	Correct  = "quota.correct"
 	Credit   = "quota.grant"
 	Share    = "quota.share"

@@ -19,7 +19,7 @@ const (
 )
 
 // causes are the kinds of events after which a lease may be wanted back. Lost authority shows in the revocation epoch instead.
-var causes = []string{kind.Set, kind.MoveAccount, kind.CloseAccount, kind.WriteOff, kind.StripeEntitled}
+var causes = []string{kind.Set, kind.MoveAccount, kind.CloseAccount, kind.WriteOff, kind.Release, kind.StripeEntitled}
 
 // news is what a tenant's log says about recalls. Its map is replaced, never changed.
 type news struct {

@@ -41,7 +41,7 @@ inference.progress inference.reconcile inference.reprice inference.reserve infer
 inference.settle invoice.collect invoice.credit invoice.issue message.ack message.open message.prekeys
 message.send meter.define node.diverged outbox.callback outbox.sent outbox.take plan.set quota.account
 quota.account.customer quota.account.rename quota.close quota.correct quota.grant quota.raise
-quota.reserve quota.settle quota.writeoff restore.coverage restore.number restore.usage sandbox.bind
+quota.release quota.reserve quota.settle quota.writeoff restore.coverage restore.number restore.usage sandbox.bind
 sandbox.claim sandbox.create sandbox.extend sandbox.node sandbox.offer sandbox.sample sandbox.token
 sandbox.usage setup.emergency setup.operator setup.run stripe.batch stripe.cancel stripe.notice
 stripe.payment stripe.refresh stripe.resolve stripe.sent supervision.gap system.access.unconfirmed

@@ -119,12 +119,12 @@ func (w *rewriter) noteLeases(leaf *verify.Leaf, accounts []nhi.ID) {
 	}
 }
 
-// openLease returns the ID of a leaf's lease if the restored state still holds units for it, or 0.
+// openLease returns the ID of a leaf's lease if that lease has not ended in the restored state, or 0.
 func (w *rewriter) openLease(leaf *verify.Leaf) uint64 {
 	if leaf.Lease == nil || leaf.Kind == kind.LeaseExpired || w.closed[leaf.Lease.ID] {
 		return 0
 	}
-	if l, ok := meter.LookupLease(w.view, leaf.Lease.ID); ok && (l.State == meter.LeaseOpen || l.State == meter.LeaseExpired) {
+	if l, ok := meter.LookupLease(w.view, leaf.Lease.ID); ok && !l.State.Ended() {
 		return l.ID
 	}
 	return 0

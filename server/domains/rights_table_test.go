@@ -146,6 +146,7 @@ var rightsTable = map[string]rightsRow{
 	"quota.settle":           {nobody, `{"lease":$LEASE,"amount":1,"from":0,"to":1}`},
 	"quota.close":            {nobody, `{"lease":$LEASE,"spent":0}`},
 	"quota.writeoff":         {optedIn, `{"lease":$LEASE,"spent":0}`},
+	"quota.release":          {optedIn, `{"lease":$LEASE}`},
 	"quota.renumber":         {optedIn, `{}`},
 	"quota.correct":          {optedIn, `{"account":$TEAM,"meter":"tokens","period":5,"start":0,"excess":1,"reason":"x"}`},
 	"quota.account":          {optedIn, `{"id":$NEW,"parent":$TEAM,"type":"team"}`},

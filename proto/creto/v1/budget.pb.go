@@ -960,7 +960,7 @@ type ReserveResponse struct {
 	ExpiresAtNs int64 `protobuf:"varint,5,opt,name=expires_at_ns,json=expiresAtNs,proto3" json:"expires_at_ns,omitempty"`
 	// True if an earlier request with the same key made the reservation.
 	Duplicate bool `protobuf:"varint,6,opt,name=duplicate,proto3" json:"duplicate,omitempty"`
-	// One of open, expired, closed or written_off. Spend only if it is open.
+	// One of open, expired, released, closed or written_off. Spend only if it is open.
 	State string `protobuf:"bytes,7,opt,name=state,proto3" json:"state,omitempty"`
 	// The reservation's commit time. Pass it to Settle.
 	GrantedAtNs   int64 `protobuf:"varint,8,opt,name=granted_at_ns,json=grantedAtNs,proto3" json:"granted_at_ns,omitempty"`

@@ -1344,7 +1344,7 @@ type GetLeaseResponse struct {
 	Settled   uint64                 `protobuf:"varint,6,opt,name=settled,proto3" json:"settled,omitempty"`
 	OverClaim uint64                 `protobuf:"varint,7,opt,name=over_claim,json=overClaim,proto3" json:"over_claim,omitempty"`
 	ExpiresNs int64                  `protobuf:"varint,8,opt,name=expires_ns,json=expiresNs,proto3" json:"expires_ns,omitempty"`
-	// One of open, expired, closed or written_off.
+	// One of open, expired, released, closed or written_off.
 	State         string    `protobuf:"bytes,9,opt,name=state,proto3" json:"state,omitempty"`
 	Read          *ReadInfo `protobuf:"bytes,10,opt,name=read,proto3" json:"read,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1451,6 +1451,232 @@ func (x *GetLeaseResponse) GetRead() *ReadInfo {
 	return nil
 }
 
+type ListReservationsRequest struct {
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Tenant   []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	PageSize uint32                 `protobuf:"varint,2,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
+	Cursor   string                 `protobuf:"bytes,3,opt,name=cursor,proto3" json:"cursor,omitempty"`
+	// Alternative to tenant: the ID as printed by the CLI.
+	TenantText    string `protobuf:"bytes,101,opt,name=tenant_text,json=tenantText,proto3" json:"tenant_text,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListReservationsRequest) Reset() {
+	*x = ListReservationsRequest{}
+	mi := &file_creto_v1_meter_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListReservationsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListReservationsRequest) ProtoMessage() {}
+
+func (x *ListReservationsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_meter_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListReservationsRequest.ProtoReflect.Descriptor instead.
+func (*ListReservationsRequest) Descriptor() ([]byte, []int) {
+	return file_creto_v1_meter_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *ListReservationsRequest) GetTenant() []byte {
+	if x != nil {
+		return x.Tenant
+	}
+	return nil
+}
+
+func (x *ListReservationsRequest) GetPageSize() uint32 {
+	if x != nil {
+		return x.PageSize
+	}
+	return 0
+}
+
+func (x *ListReservationsRequest) GetCursor() string {
+	if x != nil {
+		return x.Cursor
+	}
+	return ""
+}
+
+func (x *ListReservationsRequest) GetTenantText() string {
+	if x != nil {
+		return x.TenantText
+	}
+	return ""
+}
+
+// HeldReservation is a reservation or lease that holds units.
+type HeldReservation struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The lease_id of GetLease, and the reservation_id of BudgetService.
+	Id      uint64 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
+	Holder  []byte `protobuf:"bytes,2,opt,name=holder,proto3" json:"holder,omitempty"`
+	Account []byte `protobuf:"bytes,3,opt,name=account,proto3" json:"account,omitempty"`
+	Meter   string `protobuf:"bytes,4,opt,name=meter,proto3" json:"meter,omitempty"`
+	// Granted and not yet settled, in the meter's smallest unit.
+	Held        uint64 `protobuf:"varint,5,opt,name=held,proto3" json:"held,omitempty"`
+	GrantedAtNs int64  `protobuf:"varint,6,opt,name=granted_at_ns,json=grantedAtNs,proto3" json:"granted_at_ns,omitempty"`
+	// The holder stops spending at this time. The units stay held until it settles.
+	ExpiresNs     int64 `protobuf:"varint,7,opt,name=expires_ns,json=expiresNs,proto3" json:"expires_ns,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *HeldReservation) Reset() {
+	*x = HeldReservation{}
+	mi := &file_creto_v1_meter_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HeldReservation) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HeldReservation) ProtoMessage() {}
+
+func (x *HeldReservation) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_meter_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HeldReservation.ProtoReflect.Descriptor instead.
+func (*HeldReservation) Descriptor() ([]byte, []int) {
+	return file_creto_v1_meter_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *HeldReservation) GetId() uint64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *HeldReservation) GetHolder() []byte {
+	if x != nil {
+		return x.Holder
+	}
+	return nil
+}
+
+func (x *HeldReservation) GetAccount() []byte {
+	if x != nil {
+		return x.Account
+	}
+	return nil
+}
+
+func (x *HeldReservation) GetMeter() string {
+	if x != nil {
+		return x.Meter
+	}
+	return ""
+}
+
+func (x *HeldReservation) GetHeld() uint64 {
+	if x != nil {
+		return x.Held
+	}
+	return 0
+}
+
+func (x *HeldReservation) GetGrantedAtNs() int64 {
+	if x != nil {
+		return x.GrantedAtNs
+	}
+	return 0
+}
+
+func (x *HeldReservation) GetExpiresNs() int64 {
+	if x != nil {
+		return x.ExpiresNs
+	}
+	return 0
+}
+
+type ListReservationsResponse struct {
+	state        protoimpl.MessageState `protogen:"open.v1"`
+	Reservations []*HeldReservation     `protobuf:"bytes,1,rep,name=reservations,proto3" json:"reservations,omitempty"`
+	// Empty on the last page. An earlier page can have no reservations.
+	NextCursor    string    `protobuf:"bytes,2,opt,name=next_cursor,json=nextCursor,proto3" json:"next_cursor,omitempty"`
+	Read          *ReadInfo `protobuf:"bytes,3,opt,name=read,proto3" json:"read,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListReservationsResponse) Reset() {
+	*x = ListReservationsResponse{}
+	mi := &file_creto_v1_meter_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListReservationsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListReservationsResponse) ProtoMessage() {}
+
+func (x *ListReservationsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_meter_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListReservationsResponse.ProtoReflect.Descriptor instead.
+func (*ListReservationsResponse) Descriptor() ([]byte, []int) {
+	return file_creto_v1_meter_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *ListReservationsResponse) GetReservations() []*HeldReservation {
+	if x != nil {
+		return x.Reservations
+	}
+	return nil
+}
+
+func (x *ListReservationsResponse) GetNextCursor() string {
+	if x != nil {
+		return x.NextCursor
+	}
+	return ""
+}
+
+func (x *ListReservationsResponse) GetRead() *ReadInfo {
+	if x != nil {
+		return x.Read
+	}
+	return nil
+}
+
 type QueryDelegationRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Tenant []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
@@ -1474,7 +1700,7 @@ type QueryDelegationRequest struct {
 
 func (x *QueryDelegationRequest) Reset() {
 	*x = QueryDelegationRequest{}
-	mi := &file_creto_v1_meter_proto_msgTypes[14]
+	mi := &file_creto_v1_meter_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1486,7 +1712,7 @@ func (x *QueryDelegationRequest) String() string {
 func (*QueryDelegationRequest) ProtoMessage() {}
 
 func (x *QueryDelegationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_meter_proto_msgTypes[14]
+	mi := &file_creto_v1_meter_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1499,7 +1725,7 @@ func (x *QueryDelegationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueryDelegationRequest.ProtoReflect.Descriptor instead.
 func (*QueryDelegationRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_meter_proto_rawDescGZIP(), []int{14}
+	return file_creto_v1_meter_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *QueryDelegationRequest) GetTenant() []byte {
@@ -1595,7 +1821,7 @@ type DelegatedUsage struct {
 
 func (x *DelegatedUsage) Reset() {
 	*x = DelegatedUsage{}
-	mi := &file_creto_v1_meter_proto_msgTypes[15]
+	mi := &file_creto_v1_meter_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1607,7 +1833,7 @@ func (x *DelegatedUsage) String() string {
 func (*DelegatedUsage) ProtoMessage() {}
 
 func (x *DelegatedUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_meter_proto_msgTypes[15]
+	mi := &file_creto_v1_meter_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1620,7 +1846,7 @@ func (x *DelegatedUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DelegatedUsage.ProtoReflect.Descriptor instead.
 func (*DelegatedUsage) Descriptor() ([]byte, []int) {
-	return file_creto_v1_meter_proto_rawDescGZIP(), []int{15}
+	return file_creto_v1_meter_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *DelegatedUsage) GetLinkId() []byte {
@@ -1707,7 +1933,7 @@ type QueryDelegationResponse struct {
 
 func (x *QueryDelegationResponse) Reset() {
 	*x = QueryDelegationResponse{}
-	mi := &file_creto_v1_meter_proto_msgTypes[16]
+	mi := &file_creto_v1_meter_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1719,7 +1945,7 @@ func (x *QueryDelegationResponse) String() string {
 func (*QueryDelegationResponse) ProtoMessage() {}
 
 func (x *QueryDelegationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_meter_proto_msgTypes[16]
+	mi := &file_creto_v1_meter_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1732,7 +1958,7 @@ func (x *QueryDelegationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueryDelegationResponse.ProtoReflect.Descriptor instead.
 func (*QueryDelegationResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_meter_proto_rawDescGZIP(), []int{16}
+	return file_creto_v1_meter_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *QueryDelegationResponse) GetRows() []*DelegatedUsage {
@@ -1914,7 +2140,27 @@ const file_creto_v1_meter_proto_rawDesc = "" +
 	"expires_ns\x18\b \x01(\x03R\texpiresNs\x12\x14\n" +
 	"\x05state\x18\t \x01(\tR\x05state\x12&\n" +
 	"\x04read\x18\n" +
-	" \x01(\v2\x12.creto.v1.ReadInfoR\x04read\"\xa1\x03\n" +
+	" \x01(\v2\x12.creto.v1.ReadInfoR\x04read\"\xad\x01\n" +
+	"\x17ListReservationsRequest\x12\x1f\n" +
+	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12%\n" +
+	"\tpage_size\x18\x02 \x01(\rB\b\xbaH\x05*\x03\x18\xe8\aR\bpageSize\x12 \n" +
+	"\x06cursor\x18\x03 \x01(\tB\b\xbaH\x05r\x03\x18\x80\x02R\x06cursor\x12(\n" +
+	"\vtenant_text\x18e \x01(\tB\a\xbaH\x04r\x02\x18\x1aR\n" +
+	"tenantText\"\xc0\x01\n" +
+	"\x0fHeldReservation\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x16\n" +
+	"\x06holder\x18\x02 \x01(\fR\x06holder\x12\x18\n" +
+	"\aaccount\x18\x03 \x01(\fR\aaccount\x12\x14\n" +
+	"\x05meter\x18\x04 \x01(\tR\x05meter\x12\x12\n" +
+	"\x04held\x18\x05 \x01(\x04R\x04held\x12\"\n" +
+	"\rgranted_at_ns\x18\x06 \x01(\x03R\vgrantedAtNs\x12\x1d\n" +
+	"\n" +
+	"expires_ns\x18\a \x01(\x03R\texpiresNs\"\xa2\x01\n" +
+	"\x18ListReservationsResponse\x12=\n" +
+	"\freservations\x18\x01 \x03(\v2\x19.creto.v1.HeldReservationR\freservations\x12\x1f\n" +
+	"\vnext_cursor\x18\x02 \x01(\tR\n" +
+	"nextCursor\x12&\n" +
+	"\x04read\x18\x03 \x01(\v2\x12.creto.v1.ReadInfoR\x04read\"\xa1\x03\n" +
 	"\x16QueryDelegationRequest\x12\x1f\n" +
 	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12!\n" +
 	"\aaccount\x18\x02 \x01(\fB\a\xbaH\x04z\x02\x18\x10R\aaccount\x12\x1d\n" +
@@ -1947,7 +2193,7 @@ const file_creto_v1_meter_proto_rawDesc = "" +
 	"\x04rows\x18\x01 \x03(\v2\x18.creto.v1.DelegatedUsageR\x04rows\x12\x14\n" +
 	"\x05exact\x18\x02 \x01(\bR\x05exact\x12&\n" +
 	"\x04read\x18\x03 \x01(\v2\x12.creto.v1.ReadInfoR\x04read\x12.\n" +
-	"\bprogress\x18\x04 \x01(\v2\x12.creto.v1.ProgressR\bprogress2\xab\x04\n" +
+	"\bprogress\x18\x04 \x01(\v2\x12.creto.v1.ProgressR\bprogress2\x86\x05\n" +
 	"\fMeterService\x12A\n" +
 	"\bGetQuota\x12\x19.creto.v1.GetQuotaRequest\x1a\x1a.creto.v1.GetQuotaResponse\x12G\n" +
 	"\n" +
@@ -1956,7 +2202,8 @@ const file_creto_v1_meter_proto_rawDesc = "" +
 	"\x0fQueryDelegation\x12 .creto.v1.QueryDelegationRequest\x1a!.creto.v1.QueryDelegationResponse\x12Y\n" +
 	"\x10StreamDelegation\x12 .creto.v1.QueryDelegationRequest\x1a!.creto.v1.QueryDelegationResponse0\x01\x12M\n" +
 	"\fListAccounts\x12\x1d.creto.v1.ListAccountsRequest\x1a\x1e.creto.v1.ListAccountsResponse\x12A\n" +
-	"\bGetLease\x12\x19.creto.v1.GetLeaseRequest\x1a\x1a.creto.v1.GetLeaseResponseB7Z5github.com/creto-systems/creto/proto/creto/v1;cretov1b\x06proto3"
+	"\bGetLease\x12\x19.creto.v1.GetLeaseRequest\x1a\x1a.creto.v1.GetLeaseResponse\x12Y\n" +
+	"\x10ListReservations\x12!.creto.v1.ListReservationsRequest\x1a\".creto.v1.ListReservationsResponseB7Z5github.com/creto-systems/creto/proto/creto/v1;cretov1b\x06proto3"
 
 var (
 	file_creto_v1_meter_proto_rawDescOnce sync.Once
@@ -1970,66 +2217,73 @@ func file_creto_v1_meter_proto_rawDescGZIP() []byte {
 	return file_creto_v1_meter_proto_rawDescData
 }
 
-var file_creto_v1_meter_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
+var file_creto_v1_meter_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
 var file_creto_v1_meter_proto_goTypes = []any{
-	(*GetQuotaRequest)(nil),         // 0: creto.v1.GetQuotaRequest
-	(*Counter)(nil),                 // 1: creto.v1.Counter
-	(*Share)(nil),                   // 2: creto.v1.Share
-	(*Credit)(nil),                  // 3: creto.v1.Credit
-	(*Raise)(nil),                   // 4: creto.v1.Raise
-	(*GetQuotaResponse)(nil),        // 5: creto.v1.GetQuotaResponse
-	(*QueryUsageRequest)(nil),       // 6: creto.v1.QueryUsageRequest
-	(*UsageRow)(nil),                // 7: creto.v1.UsageRow
-	(*QueryUsageResponse)(nil),      // 8: creto.v1.QueryUsageResponse
-	(*ListAccountsRequest)(nil),     // 9: creto.v1.ListAccountsRequest
-	(*Account)(nil),                 // 10: creto.v1.Account
-	(*ListAccountsResponse)(nil),    // 11: creto.v1.ListAccountsResponse
-	(*GetLeaseRequest)(nil),         // 12: creto.v1.GetLeaseRequest
-	(*GetLeaseResponse)(nil),        // 13: creto.v1.GetLeaseResponse
-	(*QueryDelegationRequest)(nil),  // 14: creto.v1.QueryDelegationRequest
-	(*DelegatedUsage)(nil),          // 15: creto.v1.DelegatedUsage
-	(*QueryDelegationResponse)(nil), // 16: creto.v1.QueryDelegationResponse
-	(Consistency)(0),                // 17: creto.v1.Consistency
-	(*ReadInfo)(nil),                // 18: creto.v1.ReadInfo
-	(*Progress)(nil),                // 19: creto.v1.Progress
+	(*GetQuotaRequest)(nil),          // 0: creto.v1.GetQuotaRequest
+	(*Counter)(nil),                  // 1: creto.v1.Counter
+	(*Share)(nil),                    // 2: creto.v1.Share
+	(*Credit)(nil),                   // 3: creto.v1.Credit
+	(*Raise)(nil),                    // 4: creto.v1.Raise
+	(*GetQuotaResponse)(nil),         // 5: creto.v1.GetQuotaResponse
+	(*QueryUsageRequest)(nil),        // 6: creto.v1.QueryUsageRequest
+	(*UsageRow)(nil),                 // 7: creto.v1.UsageRow
+	(*QueryUsageResponse)(nil),       // 8: creto.v1.QueryUsageResponse
+	(*ListAccountsRequest)(nil),      // 9: creto.v1.ListAccountsRequest
+	(*Account)(nil),                  // 10: creto.v1.Account
+	(*ListAccountsResponse)(nil),     // 11: creto.v1.ListAccountsResponse
+	(*GetLeaseRequest)(nil),          // 12: creto.v1.GetLeaseRequest
+	(*GetLeaseResponse)(nil),         // 13: creto.v1.GetLeaseResponse
+	(*ListReservationsRequest)(nil),  // 14: creto.v1.ListReservationsRequest
+	(*HeldReservation)(nil),          // 15: creto.v1.HeldReservation
+	(*ListReservationsResponse)(nil), // 16: creto.v1.ListReservationsResponse
+	(*QueryDelegationRequest)(nil),   // 17: creto.v1.QueryDelegationRequest
+	(*DelegatedUsage)(nil),           // 18: creto.v1.DelegatedUsage
+	(*QueryDelegationResponse)(nil),  // 19: creto.v1.QueryDelegationResponse
+	(Consistency)(0),                 // 20: creto.v1.Consistency
+	(*ReadInfo)(nil),                 // 21: creto.v1.ReadInfo
+	(*Progress)(nil),                 // 22: creto.v1.Progress
 }
 var file_creto_v1_meter_proto_depIdxs = []int32{
-	17, // 0: creto.v1.GetQuotaRequest.consistency:type_name -> creto.v1.Consistency
+	20, // 0: creto.v1.GetQuotaRequest.consistency:type_name -> creto.v1.Consistency
 	4,  // 1: creto.v1.Counter.raises:type_name -> creto.v1.Raise
 	3,  // 2: creto.v1.Counter.credits:type_name -> creto.v1.Credit
 	2,  // 3: creto.v1.Counter.shares:type_name -> creto.v1.Share
 	1,  // 4: creto.v1.GetQuotaResponse.counters:type_name -> creto.v1.Counter
-	18, // 5: creto.v1.GetQuotaResponse.read:type_name -> creto.v1.ReadInfo
-	17, // 6: creto.v1.QueryUsageRequest.consistency:type_name -> creto.v1.Consistency
+	21, // 5: creto.v1.GetQuotaResponse.read:type_name -> creto.v1.ReadInfo
+	20, // 6: creto.v1.QueryUsageRequest.consistency:type_name -> creto.v1.Consistency
 	7,  // 7: creto.v1.QueryUsageResponse.rows:type_name -> creto.v1.UsageRow
-	18, // 8: creto.v1.QueryUsageResponse.read:type_name -> creto.v1.ReadInfo
-	19, // 9: creto.v1.QueryUsageResponse.progress:type_name -> creto.v1.Progress
+	21, // 8: creto.v1.QueryUsageResponse.read:type_name -> creto.v1.ReadInfo
+	22, // 9: creto.v1.QueryUsageResponse.progress:type_name -> creto.v1.Progress
 	10, // 10: creto.v1.ListAccountsResponse.accounts:type_name -> creto.v1.Account
-	18, // 11: creto.v1.ListAccountsResponse.read:type_name -> creto.v1.ReadInfo
-	18, // 12: creto.v1.GetLeaseResponse.read:type_name -> creto.v1.ReadInfo
-	17, // 13: creto.v1.QueryDelegationRequest.consistency:type_name -> creto.v1.Consistency
-	15, // 14: creto.v1.QueryDelegationResponse.rows:type_name -> creto.v1.DelegatedUsage
-	18, // 15: creto.v1.QueryDelegationResponse.read:type_name -> creto.v1.ReadInfo
-	19, // 16: creto.v1.QueryDelegationResponse.progress:type_name -> creto.v1.Progress
-	0,  // 17: creto.v1.MeterService.GetQuota:input_type -> creto.v1.GetQuotaRequest
-	6,  // 18: creto.v1.MeterService.QueryUsage:input_type -> creto.v1.QueryUsageRequest
-	6,  // 19: creto.v1.MeterService.StreamUsage:input_type -> creto.v1.QueryUsageRequest
-	14, // 20: creto.v1.MeterService.QueryDelegation:input_type -> creto.v1.QueryDelegationRequest
-	14, // 21: creto.v1.MeterService.StreamDelegation:input_type -> creto.v1.QueryDelegationRequest
-	9,  // 22: creto.v1.MeterService.ListAccounts:input_type -> creto.v1.ListAccountsRequest
-	12, // 23: creto.v1.MeterService.GetLease:input_type -> creto.v1.GetLeaseRequest
-	5,  // 24: creto.v1.MeterService.GetQuota:output_type -> creto.v1.GetQuotaResponse
-	8,  // 25: creto.v1.MeterService.QueryUsage:output_type -> creto.v1.QueryUsageResponse
-	8,  // 26: creto.v1.MeterService.StreamUsage:output_type -> creto.v1.QueryUsageResponse
-	16, // 27: creto.v1.MeterService.QueryDelegation:output_type -> creto.v1.QueryDelegationResponse
-	16, // 28: creto.v1.MeterService.StreamDelegation:output_type -> creto.v1.QueryDelegationResponse
-	11, // 29: creto.v1.MeterService.ListAccounts:output_type -> creto.v1.ListAccountsResponse
-	13, // 30: creto.v1.MeterService.GetLease:output_type -> creto.v1.GetLeaseResponse
-	24, // [24:31] is the sub-list for method output_type
-	17, // [17:24] is the sub-list for method input_type
-	17, // [17:17] is the sub-list for extension type_name
-	17, // [17:17] is the sub-list for extension extendee
-	0,  // [0:17] is the sub-list for field type_name
+	21, // 11: creto.v1.ListAccountsResponse.read:type_name -> creto.v1.ReadInfo
+	21, // 12: creto.v1.GetLeaseResponse.read:type_name -> creto.v1.ReadInfo
+	15, // 13: creto.v1.ListReservationsResponse.reservations:type_name -> creto.v1.HeldReservation
+	21, // 14: creto.v1.ListReservationsResponse.read:type_name -> creto.v1.ReadInfo
+	20, // 15: creto.v1.QueryDelegationRequest.consistency:type_name -> creto.v1.Consistency
+	18, // 16: creto.v1.QueryDelegationResponse.rows:type_name -> creto.v1.DelegatedUsage
+	21, // 17: creto.v1.QueryDelegationResponse.read:type_name -> creto.v1.ReadInfo
+	22, // 18: creto.v1.QueryDelegationResponse.progress:type_name -> creto.v1.Progress
+	0,  // 19: creto.v1.MeterService.GetQuota:input_type -> creto.v1.GetQuotaRequest
+	6,  // 20: creto.v1.MeterService.QueryUsage:input_type -> creto.v1.QueryUsageRequest
+	6,  // 21: creto.v1.MeterService.StreamUsage:input_type -> creto.v1.QueryUsageRequest
+	17, // 22: creto.v1.MeterService.QueryDelegation:input_type -> creto.v1.QueryDelegationRequest
+	17, // 23: creto.v1.MeterService.StreamDelegation:input_type -> creto.v1.QueryDelegationRequest
+	9,  // 24: creto.v1.MeterService.ListAccounts:input_type -> creto.v1.ListAccountsRequest
+	12, // 25: creto.v1.MeterService.GetLease:input_type -> creto.v1.GetLeaseRequest
+	14, // 26: creto.v1.MeterService.ListReservations:input_type -> creto.v1.ListReservationsRequest
+	5,  // 27: creto.v1.MeterService.GetQuota:output_type -> creto.v1.GetQuotaResponse
+	8,  // 28: creto.v1.MeterService.QueryUsage:output_type -> creto.v1.QueryUsageResponse
+	8,  // 29: creto.v1.MeterService.StreamUsage:output_type -> creto.v1.QueryUsageResponse
+	19, // 30: creto.v1.MeterService.QueryDelegation:output_type -> creto.v1.QueryDelegationResponse
+	19, // 31: creto.v1.MeterService.StreamDelegation:output_type -> creto.v1.QueryDelegationResponse
+	11, // 32: creto.v1.MeterService.ListAccounts:output_type -> creto.v1.ListAccountsResponse
+	13, // 33: creto.v1.MeterService.GetLease:output_type -> creto.v1.GetLeaseResponse
+	16, // 34: creto.v1.MeterService.ListReservations:output_type -> creto.v1.ListReservationsResponse
+	27, // [27:35] is the sub-list for method output_type
+	19, // [19:27] is the sub-list for method input_type
+	19, // [19:19] is the sub-list for extension type_name
+	19, // [19:19] is the sub-list for extension extendee
+	0,  // [0:19] is the sub-list for field type_name
 }
 
 func init() { file_creto_v1_meter_proto_init() }
@@ -2045,7 +2299,7 @@ func file_creto_v1_meter_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_creto_v1_meter_proto_rawDesc), len(file_creto_v1_meter_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   17,
+			NumMessages:   20,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -26,6 +26,7 @@ const (
 	MeterService_StreamDelegation_FullMethodName = "/creto.v1.MeterService/StreamDelegation"
 	MeterService_ListAccounts_FullMethodName     = "/creto.v1.MeterService/ListAccounts"
 	MeterService_GetLease_FullMethodName         = "/creto.v1.MeterService/GetLease"
+	MeterService_ListReservations_FullMethodName = "/creto.v1.MeterService/ListReservations"
 )
 
 // MeterServiceClient is the client API for MeterService service.
@@ -50,6 +51,8 @@ type MeterServiceClient interface {
 	ListAccounts(ctx context.Context, in *ListAccountsRequest, opts ...grpc.CallOption) (*ListAccountsResponse, error)
 	// GetLease returns a quota lease.
 	GetLease(ctx context.Context, in *GetLeaseRequest, opts ...grpc.CallOption) (*GetLeaseResponse, error)
+	// ListReservations returns a page of the reservations and leases that still hold units.
+	ListReservations(ctx context.Context, in *ListReservationsRequest, opts ...grpc.CallOption) (*ListReservationsResponse, error)
 }
 
 type meterServiceClient struct {
@@ -148,6 +151,16 @@ func (c *meterServiceClient) GetLease(ctx context.Context, in *GetLeaseRequest, 
 	return out, nil
 }
 
+func (c *meterServiceClient) ListReservations(ctx context.Context, in *ListReservationsRequest, opts ...grpc.CallOption) (*ListReservationsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ListReservationsResponse)
+	err := c.cc.Invoke(ctx, MeterService_ListReservations_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // MeterServiceServer is the server API for MeterService service.
 // All implementations must embed UnimplementedMeterServiceServer
 // for forward compatibility.
@@ -170,6 +183,8 @@ type MeterServiceServer interface {
 	ListAccounts(context.Context, *ListAccountsRequest) (*ListAccountsResponse, error)
 	// GetLease returns a quota lease.
 	GetLease(context.Context, *GetLeaseRequest) (*GetLeaseResponse, error)
+	// ListReservations returns a page of the reservations and leases that still hold units.
+	ListReservations(context.Context, *ListReservationsRequest) (*ListReservationsResponse, error)
 	mustEmbedUnimplementedMeterServiceServer()
 }
 
@@ -200,6 +215,9 @@ func (UnimplementedMeterServiceServer) ListAccounts(context.Context, *ListAccoun
 }
 func (UnimplementedMeterServiceServer) GetLease(context.Context, *GetLeaseRequest) (*GetLeaseResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method GetLease not implemented")
+}
+func (UnimplementedMeterServiceServer) ListReservations(context.Context, *ListReservationsRequest) (*ListReservationsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ListReservations not implemented")
 }
 func (UnimplementedMeterServiceServer) mustEmbedUnimplementedMeterServiceServer() {}
 func (UnimplementedMeterServiceServer) testEmbeddedByValue()                      {}
@@ -334,6 +352,24 @@ func _MeterService_GetLease_Handler(srv interface{}, ctx context.Context, dec fu
 	return interceptor(ctx, in, info, handler)
 }
 
+func _MeterService_ListReservations_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ListReservationsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(MeterServiceServer).ListReservations(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: MeterService_ListReservations_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(MeterServiceServer).ListReservations(ctx, req.(*ListReservationsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // MeterService_ServiceDesc is the grpc.ServiceDesc for MeterService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -360,6 +396,10 @@ var MeterService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "GetLease",
 			Handler:    _MeterService_GetLease_Handler,
+		},
+		{
+			MethodName: "ListReservations",
+			Handler:    _MeterService_ListReservations_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

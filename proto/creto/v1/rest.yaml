@@ -164,6 +164,8 @@ http:
       get: /v1/tenants/{tenant}/accounts
     - selector: creto.v1.MeterService.GetQuota
       get: /v1/tenants/{tenant}/accounts/{account}/quotas
+    - selector: creto.v1.MeterService.ListReservations
+      get: /v1/tenants/{tenant}/leases
     - selector: creto.v1.MeterService.GetLease
       get: /v1/tenants/{tenant}/leases/{lease_id}
     - selector: creto.v1.WatchService.Watch
