@@ -177,7 +177,7 @@ func TestStoppedCluster(t *testing.T) {
 		"customer create " + id + " --currency EUR", "customer update " + id, "customer list", "customer show " + id, "customer payer " + id, "customer unassigned",
 		"customer assign " + link + " " + id, "plan set x --currency EUR", "plan list", "plan show x", "subscription create " + id + " x", "subscription change " + id + " x",
 		"subscription list", "subscription pause " + id, "subscription resume " + id, "subscription cancel " + id, "policy show",
-		"policy publish --prune", "quota close 1 1", "quota correct " + id + " tokens --over 1 --reason x", "quota get", "quota reserve tokens 1", "quota set " + id + " tokens 1", "quota settle 1 1 --from 0 --to 1",
+		"policy publish --prune", "quota close 1 1", "quota reservations", "quota release 1", "quota correct " + id + " tokens --over 1 --reason x", "quota get", "quota reserve tokens 1", "quota set " + id + " tokens 1", "quota settle 1 1 --from 0 --to 1",
 		"role set " + id + " billing", "sandbox list", "sandbox run --template x -- /x", "sandbox show 1", "tenant create --dir new --plain", "tenant set --strict", "tenant show", "tenant limits show", "tenant limits set --events 10", "token create --role auditor --out t2", "token list", "token rotate " + link + " --out t3", "token revoke " + link,
 		"approval edit 1 --params {}", "approval respond 1 x", "approval comment 1 x", "approval break-glass 1 --reason x", "approval review 1 x",
 		"approval standing create " + id + " pay x", "approval standing list", "approval standing revoke 1", "kill-switch set --all", "kill-switch clear --all", "kill-switch list",

@@ -197,7 +197,7 @@ func (g *Gateway) exhausted(r *kind.Refusal, now time.Time, c *caller, tokens st
 		e = temporary(http.StatusTooManyRequests, "rate_limited", "The rate limit of %s (%s/%s) is reached. Try again later.", level, text(r.Limit), r.Period)
 		e.RetryAfter = max(resets.Sub(now), time.Second)
 	case blockedByRunningCalls(r, unresolved):
-		e = temporary(http.StatusTooManyRequests, "budget_busy", "%s Running or unresolved calls hold %s. Try again, or ask an administrator, who can run `creto inference calls`.", &message, text(r.Open))
+		e = temporary(http.StatusTooManyRequests, "budget_busy", "%s Other calls or reservations hold %s. Try again, or ask an administrator, who can run `creto inference calls` and `creto quota reservations`.", &message, text(r.Open))
 		e.RetryAfter = time.Second
 	default:
 		if fitsWithout(r, r.Open) {

@@ -17,7 +17,7 @@
 //   - Q5: no grant and no direct spend is accepted where a counter has no room for it.
 //   - Q6: all of it is a function of state, signed bytes and stamp.
 //   - Units return to a counter only by a signed statement: of what was spent, by close or write-off, or that excess does
-//     not stand, by a correction. No timer, period end or expiry returns any.
+//     not stand, by a correction; or by an admin's release. No timer, period end or expiry returns any.
 //   - No fact is refused for its amount, or for what others have claimed.
 //   - The sums that queries give are the sums of the quantities of the tenant's accepted leaves.
 //

@@ -104,7 +104,8 @@ reserves part of a quota, so that its holder can spend without contacting the cl
 		env.CompleteFirst(newQuotaSetCmd(env), cmdenv.CompleteAccounts), env.CompleteFirst(newQuotaGetCmd(env), cmdenv.CompleteAccounts), env.CompleteFirst(newQuotaWatchCmd(env), cmdenv.CompleteAccounts),
 		env.CompleteFirst(newQuotaRaiseCmd(env), cmdenv.CompleteAccounts), env.CompleteFirst(newQuotaRequestCmd(env), cmdenv.CompleteAccounts),
 		env.CompleteFirst(newQuotaGrantCmd(env), cmdenv.CompleteAccounts), env.CompleteFirst(newQuotaShareCmd(env), cmdenv.CompleteAccounts),
-		newQuotaReserveCmd(env), newQuotaSettleCmd(env), newQuotaCloseCmd(env), newQuotaRenumberCmd(env),
+		newQuotaReserveCmd(env), newQuotaSettleCmd(env), newQuotaCloseCmd(env),
+		newQuotaReservationsCmd(env), newQuotaReleaseCmd(env), newQuotaRenumberCmd(env),
 		env.CompleteFirst(newQuotaCorrectCmd(env), cmdenv.CompleteAccounts))
 }
 

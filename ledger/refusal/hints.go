@@ -23,12 +23,18 @@ var storedHints = strings.NewReplacer(
 // Reword returns the current wording of a hint that the ledger stored.
 func Reword(hint string) string { return storedHints.Replace(hint) }
 
-// LimitHint says who can raise the quota or budget that refused an event. currency is empty unless
-// the meter counts money.
+const heldHint = "open reservations or model calls hold the rest: an administrator can list them with `creto quota reservations` " +
+	"and `creto inference calls`, and free a reservation with `creto quota release`; or "
+
+// LimitHint says who can raise the quota or budget that refused an event, and how to free held units
+// if they caused the refusal. currency is empty unless the meter counts money.
 func LimitHint(q *meter.Refusal, currency string) string {
 	hint := Reword(q.Hint)
 	if currency != "" {
-		return strings.ReplaceAll(hint, "creto quota", "creto budget")
+		hint = strings.ReplaceAll(hint, "creto quota", "creto budget")
+	}
+	if q.Want > q.Remaining && q.Want-q.Remaining <= q.Open {
+		return heldHint + hint
 	}
 	return hint
 }

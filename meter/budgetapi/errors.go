@@ -57,7 +57,7 @@ func resultError(r *cretov1.Result, action string, u unit) error {
 		return nil
 	}
 	if why.Cause == refusal.Quota {
-		return refusal.Exhausted(why.Meter, u.quota.Meter, u.currency, why.Hint)
+		return refusal.Exhausted(why.Meter, u.quota.Meter, u.currency, refusal.LimitHint(why.Meter, u.currency))
 	}
 	text, hint := why.Text(), ""
 	if why.OutsideScope() {

@@ -35,6 +35,7 @@ type Tenant struct {
 	People     []*cretov1.Approver
 	Check      *cretov1.PeopleCheck
 	Pools      []*cretov1.SandboxPool
+	Held       Reservations
 	// Err is why the tenant could not be read. The others say the same of its parts.
 	Err, CallsErr, PeopleErr, PoolsErr error
 }
@@ -52,6 +53,7 @@ func SurveyTenant(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi
 	}
 	pools, err := cretov1.NewSandboxSessionServiceClient(conn).ListSandboxTemplates(ctx, &cretov1.ListSandboxTemplatesRequest{Tenant: tenant[:]})
 	t.Pools, t.PoolsErr = pools.GetPools(), err
+	t.Held = surveyReservations(ctx, conn, tenant)
 	if len(t.Gateways) > 0 {
 		for call, err := range modelcall.ListOpen(ctx, conn, tenant, modelcall.Filter{Unresolved: true}) {
 			if t.CallsErr = err; err == nil {
@@ -106,6 +108,7 @@ func (r *Report) CheckTenant(t *Tenant, only bool) {
 	r.checkAdmins(t.Check)
 	r.checkSCIM(t.People)
 	r.checkSandboxes(t)
+	r.checkReservations(t.Held, t.Now)
 
 	if len(t.Gateways) > 0 && t.CallsErr == nil { // this list is newer than that of the nodes' status
 		r.Findings = slices.DeleteFunc(r.Findings, func(f Finding) bool { return f.Check == "calls" })
