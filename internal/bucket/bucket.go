@@ -31,7 +31,8 @@ type Bucket interface {
 	// has no limit on the total time. The object appears only if r ends without an error. Upload
 	// sends no checksum, so read the object back to verify it. In Google Cloud Storage, it overwrites.
 	Upload(ctx context.Context, name string, r io.Reader) error
-	// Download is like Get for an object of any size. A read fails after a minute without data.
+	// Download is like Get for an object of any size. On S3, it resumes at its offset if the
+	// connection breaks or sends nothing for a minute, and fails if the object has changed.
 	Download(ctx context.Context, name string) (io.ReadCloser, error)
 	// AbortUploads deletes what unfinished uploads have left below a directory. It can also end an
 	// upload that is still running there.
@@ -39,6 +40,8 @@ type Bucket interface {
 	// List returns the objects whose names start with a directory and a slash, in the order of
 	// their names. The directory "" lists all. A missing bucket is an error, not an empty list.
 	List(ctx context.Context, dir string) ([]Object, error)
+	// ListAfter is List for the names that sort after a string.
+	ListAfter(ctx context.Context, dir, after string) ([]Object, error)
 	// ListVersions returns an entry for each stored version below a directory, in no order. Unlike
 	// List, it includes objects that a delete marker hides.
 	ListVersions(ctx context.Context, dir string) ([]Object, error)
@@ -64,7 +67,7 @@ const EventHold = math.MaxInt32
 type Object struct {
 	Name string
 	Size int64
-	Cold bool // its storage class needs a restore before a read; only List sets it
+	Cold bool // its storage class needs a restore before a read; ListVersions does not set it
 }
 
 // store is one kind of bucket. It gets valid names, and its errors give only the cause.
@@ -74,9 +77,11 @@ type store interface {
 	abortUploads(ctx context.Context, prefix string) error
 	// open returns an object and its size, which is 0 if the store does not report it.
 	open(ctx context.Context, name string) (io.ReadCloser, int64, error)
-	// list returns the objects below a prefix, which is empty or ends with a slash. A page is what
-	// one call can read; next is "" after the last one.
-	list(ctx context.Context, prefix, page string) (objects []Object, next string, err error)
+	// download is open without a limit on the total time.
+	download(ctx context.Context, name string) (io.ReadCloser, error)
+	// list returns the objects below a prefix, which is empty or ends with a slash. It can omit names
+	// up to after. A page is what one call can read; next is "" after the last one.
+	list(ctx context.Context, prefix, after, page string) (objects []Object, next string, err error)
 	// listVersions returns errors.ErrUnsupported if the store has no versions.
 	listVersions(ctx context.Context, prefix string) ([]Object, error)
 	delete(ctx context.Context, name string) error
@@ -143,6 +148,10 @@ func (b *bucket) Get(ctx context.Context, name string, maxBytes int64) (data []b
 }
 
 func (b *bucket) List(ctx context.Context, dir string) ([]Object, error) {
+	return b.ListAfter(ctx, dir, "")
+}
+
+func (b *bucket) ListAfter(ctx context.Context, dir, after string) ([]Object, error) {
 	prefix := ""
 	if dir != "" {
 		if prefix = dir + "/"; !validName.MatchString(dir) {
@@ -152,7 +161,7 @@ func (b *bucket) List(ctx context.Context, dir string) ([]Object, error) {
 	var all []Object
 	for page, more := "", true; more; more = page != "" {
 		err := b.call(ctx, "list /"+prefix, func(ctx context.Context) error {
-			objects, next, err := b.store.list(ctx, prefix, page)
+			objects, next, err := b.store.list(ctx, prefix, after, page)
 			all, page = append(all, objects...), next
 			return err
 		})
@@ -160,7 +169,7 @@ func (b *bucket) List(ctx context.Context, dir string) ([]Object, error) {
 			return nil, err
 		}
 	}
-	all = slices.DeleteFunc(all, func(o Object) bool { return !validName.MatchString(o.Name) })
+	all = slices.DeleteFunc(all, func(o Object) bool { return o.Name <= after || !validName.MatchString(o.Name) })
 	slices.SortFunc(all, func(a, b Object) int { return strings.Compare(a.Name, b.Name) })
 	return all, nil
 }
@@ -231,8 +240,6 @@ func (b *bucket) explain(ctx context.Context, action string, err error) error {
 	case err == nil:
 		return nil
 	case isObjectError(err):
-	case errors.Is(context.Cause(ctx), errStalled):
-		err = errStalled
 	case ctx.Err() != nil:
 		err = ctx.Err()
 	default:

@@ -3,6 +3,7 @@ package bucket
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
 	"net/http"
@@ -15,6 +16,9 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/service/s3"
 )
 
 var invalidURLs = map[string]string{
@@ -116,16 +120,15 @@ func TestList(t *testing.T) {
 	}
 }
 
-// slowStore has objects that deliver a byte after each delay.
+// slowStore answers with an object that delivers a byte after each delay.
 type slowStore struct {
-	store
 	delay time.Duration
 	ctx   context.Context
 }
 
-func (s slowStore) open(ctx context.Context, _ string) (io.ReadCloser, int64, error) {
-	s.ctx = ctx
-	return io.NopCloser(io.LimitReader(s, 10)), 0, nil
+func (s slowStore) Do(r *http.Request) (*http.Response, error) {
+	s.ctx = r.Context()
+	return &http.Response{StatusCode: http.StatusOK, Header: http.Header{}, Body: io.NopCloser(io.LimitReader(s, 10)), ContentLength: -1}, nil
 }
 
 func (s slowStore) Read([]byte) (int, error) {
@@ -139,12 +142,17 @@ func (s slowStore) Read([]byte) (int, error) {
 
 func TestDownloadLimitsEachRead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		for delay, want := range map[time.Duration]error{50 * time.Second: nil, 70 * time.Second: errStalled} {
-			r, err := (&bucket{url: "test", store: slowStore{delay: delay}}).Download(t.Context(), "object")
+		keys := aws.CredentialsProviderFunc(func(context.Context) (aws.Credentials, error) {
+			return aws.Credentials{AccessKeyID: "test", SecretAccessKey: "test"}, nil
+		})
+		for delay, want := range map[time.Duration]string{50 * time.Second: "<nil>", 70 * time.Second: errStalled.Error()} {
+			store := &s3Store{bucket: "history"}
+			store.client.Store(s3.New(s3.Options{Region: "test", Credentials: keys, HTTPClient: slowStore{delay: delay}}))
+			r, err := (&bucket{url: "test", store: store}).Download(t.Context(), "object")
 			if err != nil {
 				t.Fatal(err)
 			}
-			if _, err := io.ReadAll(r); !errors.Is(err, want) {
+			if _, err := io.ReadAll(r); !strings.HasSuffix(fmt.Sprint(err), want) {
 				t.Errorf("%v per byte: got %v, want %v", delay, err, want)
 			}
 			r.Close()

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
@@ -19,8 +20,7 @@ import (
 // uploadPrefix starts the names of temporary files, which no object can have.
 const uploadPrefix = ".upload-"
 
-// dirStore keeps each object in a read-only file below an absolute path. The file system must
-// support hard links.
+// dirStore keeps each object in a read-only file below an absolute path.
 type dirStore string
 
 func (d dirStore) path(name string) string { return filepath.Join(string(d), filepath.FromSlash(name)) }
@@ -49,6 +49,9 @@ func (d dirStore) upload(ctx context.Context, name string, r io.Reader) error {
 	}
 	// Unlike a rename, a link fails if the name is taken.
 	linkErr := os.Link(f.Name(), path)
+	if errors.Is(linkErr, errors.ErrUnsupported) || errors.Is(linkErr, fs.ErrPermission) { // no hard links
+		linkErr = d.renameIfAbsent(f.Name(), name)
+	}
 	if linkErr != nil && !errors.Is(linkErr, fs.ErrExist) {
 		return linkErr
 	}
@@ -63,6 +66,22 @@ func (d dirStore) upload(ctx context.Context, name string, r io.Reader) error {
 		return errExists
 	}
 	return nil
+}
+
+// renameIfAbsent gives a file an object's name, under a lock that other writers of that name respect.
+// The error matches fs.ErrExist only if the object exists. A crash leaves the lock like an upload.
+func (d dirStore) renameIfAbsent(file, name string) error {
+	lock := d.path(fmt.Sprintf("%slock-%x", uploadPrefix, sha256.Sum256([]byte(name))))
+	if err := os.Mkdir(lock, 0o700); errors.Is(err, fs.ErrExist) {
+		return errors.New("another request is writing the object; try again")
+	} else if err != nil {
+		return err
+	}
+	defer os.Remove(lock)
+	if _, err := os.Lstat(d.path(name)); !errors.Is(err, fs.ErrNotExist) {
+		return cmp.Or(err, fs.ErrExist)
+	}
+	return os.Rename(file, d.path(name))
 }
 
 // makeDirs is os.MkdirAll that makes the new directories durable.
@@ -114,17 +133,22 @@ func (d dirStore) open(_ context.Context, name string) (io.ReadCloser, int64, er
 	return f, info.Size(), nil
 }
 
+func (d dirStore) download(ctx context.Context, name string) (io.ReadCloser, error) {
+	f, _, err := d.open(ctx, name)
+	return f, err
+}
+
 func (d dirStore) listVersions(context.Context, string) ([]Object, error) {
 	return nil, errors.ErrUnsupported
 }
 
-func (d dirStore) list(_ context.Context, prefix, _ string) (objects []Object, _ string, err error) {
+func (d dirStore) list(_ context.Context, prefix, after, _ string) (objects []Object, _ string, err error) {
 	root := cmp.Or(strings.TrimSuffix(prefix, "/"), ".")
 	err = fs.WalkDir(os.DirFS(string(d)), root, func(name string, e fs.DirEntry, err error) error {
 		if errors.Is(err, fs.ErrPermission) && name == "lost+found" { // the directory is a mount point
 			return fs.SkipDir
 		}
-		if err != nil || !e.Type().IsRegular() {
+		if err != nil || !e.Type().IsRegular() || name <= after {
 			return err
 		}
 		info, err := e.Info()

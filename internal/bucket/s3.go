@@ -115,17 +115,21 @@ func (s *s3Store) open(ctx context.Context, name string) (io.ReadCloser, int64, 
 		return nil, 0, err
 	}
 	out, err := client.GetObject(ctx, &s3.GetObjectInput{Bucket: &s.bucket, Key: aws.String(s.prefix + name)})
-	if errorCode(err) == "NoSuchKey" {
-		return nil, 0, errMissing
-	}
 	if err != nil {
-		// Without s3:ListBucket, S3 reports a missing object as access denied.
-		return nil, 0, s.explain(err, "s3:GetObject and s3:ListBucket (with KMS, also kms:Decrypt)")
+		return nil, 0, s.explainRead(err)
 	}
 	return out.Body, aws.ToInt64(out.ContentLength), nil
 }
 
-func (s *s3Store) list(ctx context.Context, prefix, page string) (objects []Object, next string, err error) {
+func (s *s3Store) explainRead(err error) error {
+	if errorCode(err) == "NoSuchKey" {
+		return errMissing
+	}
+	// Without s3:ListBucket, S3 reports a missing object as access denied.
+	return s.explain(err, "s3:GetObject and s3:ListBucket (with KMS, also kms:Decrypt)")
+}
+
+func (s *s3Store) list(ctx context.Context, prefix, after, page string) (objects []Object, next string, err error) {
 	client, err := s.connect(ctx)
 	if err != nil {
 		return nil, "", err
@@ -133,6 +137,8 @@ func (s *s3Store) list(ctx context.Context, prefix, page string) (objects []Obje
 	in := &s3.ListObjectsV2Input{Bucket: &s.bucket, Prefix: aws.String(s.prefix + prefix)}
 	if page != "" {
 		in.ContinuationToken = &page
+	} else if after != "" {
+		in.StartAfter = aws.String(s.prefix + after)
 	}
 	out, err := client.ListObjectsV2(ctx, in)
 	if err != nil {

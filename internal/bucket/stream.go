@@ -2,13 +2,9 @@ package bucket
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
-	"time"
 )
-
-var errStalled = errors.New("the store sent nothing for a minute")
 
 // Large is a reader for [Bucket.Upload] that can have more than 625 GiB. On S3, the upload holds a
 // 10,000th of MaxBytes in memory, and ends at the store's limit of 48.8 TiB.
@@ -28,45 +24,30 @@ func (b *bucket) Download(ctx context.Context, name string) (io.ReadCloser, erro
 	if err := b.checkName("read", name); err != nil {
 		return nil, err
 	}
-	d := &download{bucket: b, name: name}
-	d.ctx, d.cancel = context.WithCancelCause(ctx)
-	d.stall = time.AfterFunc(callTimeout, func() { d.cancel(errStalled) })
-	defer d.stall.Stop()
-	body, _, err := b.store.open(d.ctx, name)
+	body, err := b.store.download(ctx, name)
 	if err != nil {
-		defer d.cancel(nil)
-		return nil, b.explain(d.ctx, "read "+name, err)
+		return nil, b.explain(ctx, "read "+name, err)
 	}
-	d.body = body
-	return d, nil
+	return &download{ReadCloser: body, ctx: ctx, bucket: b, name: name}, nil
 }
 
-// download limits the time of each read instead of the whole transfer.
+// download adds the bucket and the object to the errors of a body.
 type download struct {
+	io.ReadCloser
+	ctx    context.Context
 	bucket *bucket
 	name   string
-	body   io.ReadCloser
-	ctx    context.Context
-	cancel context.CancelCauseFunc
-	stall  *time.Timer
 }
 
 func (d *download) Read(p []byte) (int, error) {
 	if err := d.ctx.Err(); err != nil { // a file ignores the context
 		return 0, d.bucket.explain(d.ctx, "read "+d.name, err)
 	}
-	d.stall.Reset(callTimeout)
-	defer d.stall.Stop()
-	n, err := d.body.Read(p)
+	n, err := d.ReadCloser.Read(p)
 	if err != nil && err != io.EOF {
 		err = d.bucket.explain(d.ctx, "read "+d.name, fmt.Errorf("the transfer was interrupted: %w", err))
 	}
 	return n, err
-}
-
-func (d *download) Close() error {
-	d.cancel(nil)
-	return d.body.Close()
 }
 
 func (b *bucket) AbortUploads(ctx context.Context, dir string) error {
