@@ -15,6 +15,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/creto-systems/creto/ops/backupwait"
 	"github.com/creto-systems/creto/oversight/owned"
 )
 
@@ -105,12 +106,13 @@ type page struct {
 
 	// render sets the remaining fields.
 
-	Session    *session
-	Navigation navigation
-	Notice     string
-	URL        string // path and query of this page
-	Stopped    string // whom a kill switch stops
-	Unmeasured string // whose spend the page lacks
+	Session       *session
+	Navigation    navigation
+	Notice        string
+	BackupPending bool   // the last change has no backup yet
+	URL           string // path and query of this page
+	Stopped       string // whom a kill switch stops
+	Unmeasured    string // whose spend the page lacks
 }
 
 // render answers with templates/NAME.html inside the layout. "NAME#BLOCK" renders one block alone.
@@ -121,6 +123,15 @@ func (c *Console) render(r *request, name string, p page) error {
 		return fmt.Errorf("parse page %s: %w", name, err)
 	}
 	p.Session, p.Notice, p.URL = r.session, c.takeNotice(r), r.URL.RequestURI()
+	switch {
+	case block != "":
+		r.awaitBackup()
+	case c.cookie(r, backupCookie) != "" && !r.scripted():
+		c.setCookie(r, backupCookie, "", 0)
+		p.BackupPending = true
+	default:
+		p.BackupPending = backupwait.Await(r.Context())
+	}
 	if p.Bare = p.Bare || r.session == nil; !p.Bare {
 		p.Navigation = r.navigation(p.Section, r.URL.Path)
 		p.Stopped = r.stopped

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"time"
 	"unicode/utf8"
+
+	"github.com/creto-systems/creto/ops/backupwait"
 )
 
 // requestTimeout bounds the cluster calls of one page.
@@ -21,6 +23,8 @@ type request struct {
 
 	w    http.ResponseWriter
 	salt []byte // see addendum
+	// warnOfBackup makes the next page say that a change has no backup yet. It is nil outside a route.
+	warnOfBackup func()
 }
 
 // handler serves a request. Console.fail turns an error into a response.
@@ -36,6 +40,7 @@ func (c *Console) public(pattern string, h handler) {
 		ctx, cancel := context.WithTimeout(req.Context(), timeout)
 		defer cancel()
 		r := &request{Request: req.WithContext(ctx), w: w}
+		r.warnOfBackup = func() { c.setCookie(r, backupCookie, backupwait.Pending, time.Minute) }
 		if err := h(r); err != nil {
 			c.fail(r, err)
 		}
@@ -84,6 +89,7 @@ func (r *request) scripted() bool { return r.Header.Get("HX-Request") == "true" 
 
 // redirect sends the browser to a path of the console.
 func (r *request) redirect(path string) error {
+	r.awaitBackup()
 	if r.scripted() {
 		r.w.Header().Set("HX-Redirect", path)
 		r.w.WriteHeader(http.StatusNoContent)
@@ -93,7 +99,17 @@ func (r *request) redirect(path string) error {
 	return nil
 }
 
-const noticeCookie = "creto-notice"
+const (
+	noticeCookie = "creto-notice"
+	backupCookie = "creto-backup"
+)
+
+// awaitBackup is for a response that cannot itself say that the request's change has no backup yet.
+func (r *request) awaitBackup() {
+	if backupwait.Await(r.Context()) && r.warnOfBackup != nil {
+		r.warnOfBackup()
+	}
+}
 
 // done redirects to a page that shows a notice once.
 func (c *Console) done(r *request, path, notice string) error {

@@ -14,6 +14,7 @@ import (
 	"github.com/creto-systems/creto/billing/modelprice"
 	meterkind "github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/price"
+	"github.com/creto-systems/creto/ops/backupwait"
 	"github.com/creto-systems/creto/oversight"
 	"github.com/creto-systems/creto/oversight/approvalapi"
 	"github.com/creto-systems/creto/oversight/kind"
@@ -79,6 +80,9 @@ func (c requestPages) show(r *request) error {
 		}
 		if cr.State != changerequest.Confirmed && cr.State != changerequest.Done {
 			return nil
+		}
+		if cr.State == changerequest.Done {
+			backupwait.Require(r.Context()) // the leader may have committed its events
 		}
 		leaves, err := changereview.Committed(state, cr.Request)
 		for _, e := range leaves {

@@ -23,6 +23,7 @@ type stateMachine struct {
 	views     *views
 	sealed    atomic.Pointer[publish.Sealed] // newest seal that this process has applied or found
 	certified func(*ledger.CertifyResult)    // told of every round about the time
+	awaited   awaitedIndex
 
 	mu      sync.Mutex
 	applied chan struct{} // closed after the next seal, once sealed is stored; nil while nobody waits
@@ -54,6 +55,7 @@ func (m *stateMachine) Apply(entries []consensus.Entry) ([]any, error) {
 		in[i] = ledger.Entry(e)
 	}
 	results, err := m.log.Apply(in)
+	m.awaited.observe(entries, results)
 	m.views.applied()
 	m.outbox.Applied()
 	for _, r := range results {

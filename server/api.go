@@ -108,9 +108,10 @@ func (s *Server) routes(jsonAPI, grpcWeb, web http.Handler, signIn *oauth.Server
 	mux.HandleFunc(stripeHook, s.serveStripe)
 	mux.HandleFunc("POST /hooks/slack/{tenant}/{channel}", s.channels.ServeSlack)
 	mux.HandleFunc("POST /hooks/webhook/{tenant}/{channel}", s.channels.ServeWebhook)
+	routed := backupSource{s}.awaitBeforeResponse(mux)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if _, pattern := mux.Handler(r); pattern != "" {
-			mux.ServeHTTP(w, r)
+			routed.ServeHTTP(w, r)
 			return
 		}
 		jsonAPI.ServeHTTP(w, r)

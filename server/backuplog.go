@@ -48,4 +48,4 @@ func (s backupSource) Signer() (nhi.ID, nhi.Signer) { return s.identity.ID, s.id
 
 func (s backupSource) Skips() ([][]byte, error) { return datadir.Skips(s.cfg.DataDir) }
 
-func (r *remoteBackups) rolledBack() bool { return r.writer != nil && r.writer.RolledBack() != nil }
+func (r *remoteBackups) superseded() bool { return r.writer != nil && r.writer.Superseded() != nil }

@@ -14,7 +14,6 @@ import (
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ops/backups"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
-	"github.com/creto-systems/creto/server/datadir"
 )
 
 // remoteBackups implements RemoteBackupService.
@@ -35,17 +34,14 @@ func newRemoteBackups(source backupSource) (*remoteBackups, error) {
 	if err != nil {
 		return nil, fmt.Errorf("backups: %w", err)
 	}
-	cfg := backups.RemoteConfig{Bucket: objects, Cluster: source, Logger: source.log}
-	if continuous, err := backups.KeepContinuous(source.cfg.Path(datadir.LocalDir), source.cfg.ContinuousBackups); err != nil {
-		return nil, err
-	} else if continuous {
-		cfg.Log = source
-	}
+	cfg := backups.RemoteConfig{Bucket: objects, Cluster: source, Log: source, Logger: source.log}
 	if dir := bucket.Dir(r.url); dir != "" {
 		cfg.CheckSpace = func() error { return CheckBackupSpace(&source.cfg, dir) }
 		cfg.OnDataDisk = func() bool { return backups.SameFileSystem(dir, source.cfg.DataDir) }
 	}
 	r.bucket, r.writer = objects, backups.NewRemote(cfg)
+	source.machine.awaited.writer.Store(r.writer)
+	source.machine.awaited.untracked = source.ledger.AppliedIndex()
 	return r, nil
 }
 
@@ -80,6 +76,7 @@ func (s backupSource) Ledger(ctx context.Context) (out backups.Ledger, err error
 		}
 		if ok {
 			out.Restore = hex.EncodeToString(restore.Statement[:4])
+			out.Restored, out.Resumed = time.Unix(0, restore.Prepared), time.Unix(0, max(restore.Prepared, restore.Resumed))
 		}
 		return nil
 	})
@@ -103,7 +100,7 @@ func (r *remoteBackups) WriteRemoteBackup(ctx context.Context, _ *cretov1.WriteR
 		return nil, ctx.Err()
 	case errors.Is(err, backups.ErrNotLeader):
 		return nil, &Error{Kind: KindUnavailable, Message: err.Error(), Cause: err, Hint: "call the leader, which creto cluster status shows"}
-	case errors.Is(err, backups.ErrNoTenant), errors.Is(err, backups.ErrLocked), errors.Is(err, backups.ErrRolledBack):
+	case errors.Is(err, backups.ErrNoTenant), errors.Is(err, backups.ErrLocked), errors.Is(err, backups.ErrRolledBack), errors.Is(err, backups.ErrReplaced):
 		return nil, &Error{Kind: KindConflict, Message: validText(err), Cause: err}
 	default:
 		return nil, &Error{Kind: KindUnavailable, Message: "cannot write the backup: " + validText(err), Cause: err, Hint: "the leader keeps retrying"}

@@ -10,11 +10,12 @@ import (
 	"github.com/creto-systems/creto/internal/grpcweb"
 	messagekind "github.com/creto-systems/creto/messaging/kind"
 	"github.com/creto-systems/creto/meter/budgetapi"
+	"github.com/creto-systems/creto/ops/backupwait"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
 // serviceHeaders are the headers of HTTP requests that services read as metadata.
-var serviceHeaders = []string{budgetapi.ExecutionHeader, messagekind.SkipHeader}
+var serviceHeaders = []string{budgetapi.ExecutionHeader, messagekind.SkipHeader, backupwait.Header}
 
 // mountGRPCWeb adds the routes that the proto files describe, and the OpenAPI document does not.
 func mountGRPCWeb(mux *http.ServeMux, h http.Handler) { mux.Handle("POST "+grpcweb.Prefix+"/", h) }
@@ -31,5 +32,5 @@ func newGRPCWeb(conn *grpc.ClientConn) http.Handler {
 		return nil
 	}
 	headers := append([]string{"authorization", noReceiptHeader}, serviceHeaders...)
-	return &grpcweb.Handler{Conn: conn, Allow: allow, Headers: headers, MaxRequest: maxMessage}
+	return &grpcweb.Handler{Conn: conn, Allow: allow, Headers: headers, Trailers: []string{backupwait.Header}, MaxRequest: maxMessage}
 }

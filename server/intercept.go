@@ -11,11 +11,13 @@ import (
 	"buf.build/go/protovalidate"
 	"github.com/prometheus/client_golang/prometheus"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"
+	"github.com/creto-systems/creto/ops/backupwait"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	"github.com/creto-systems/creto/server/admission"
 	"github.com/creto-systems/creto/server/datadir"
@@ -75,6 +77,8 @@ type wrapper struct {
 	resolveAccount func(ctx context.Context, c *call, tenant nhi.ID, method string, req any, name string) (nhi.ID, error)
 	// largeAddendum returns the digest of the addendum that may be large, or zero.
 	largeAddendum func(ev *nhi.Event) nhi.Digest
+	// awaitBackup is nil without the backups setting.
+	awaitBackup backupwait.Waiter
 	// record commits the leaf of an administrative act, before its handler is called.
 	record   func(ctx context.Context, c caller, method string, req any) error
 	stopping <-chan struct{} // closed when the server begins to end: streams end with it
@@ -156,6 +160,10 @@ func (w *wrapper) serve(ctx context.Context, srv any, ss grpc.ServerStream, info
 			return err
 		}
 		defer leave()
+	}
+	// A follower waits for what it has forwarded, and a model call never waits.
+	if w.awaitBackup != nil && methods[info.FullMethod].action != roles.NodePeer && !c.inference {
+		ctx = backupwait.NewContext(ctx, w.awaitBackup)
 	}
 	s := &callStream{ServerStream: ss, wrapper: w, call: call{caller: c, engine: w.guard.engine}, method: info.FullMethod, long: streams(info)}
 	s.ctx, s.call.stream = context.WithValue(ctx, callKey{}, &s.call), s
@@ -329,6 +337,9 @@ func (s *callStream) beginWait() error {
 func (s *callStream) SendMsg(m any) error {
 	if send, err := s.maySend(m); !send {
 		return err
+	}
+	if backupwait.Await(s.ctx) {
+		s.SetTrailer(metadata.Pairs(backupwait.Header, backupwait.Pending))
 	}
 	return s.ServerStream.SendMsg(m)
 }

@@ -95,5 +95,5 @@ func (s *Server) commit(ctx context.Context, tenant nhi.ID, signer nhi.Signer, e
 	if err != nil {
 		return nil, err
 	}
-	return s.edge.Submit(ctx, tenant, []edge.Submission{{Envelope: env}})
+	return backupSource{s}.noting(s.edge.Submit)(ctx, tenant, []edge.Submission{{Envelope: env}})
 }

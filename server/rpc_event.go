@@ -75,7 +75,7 @@ func (s *Server) submit(ctx context.Context, req *cretov1.SubmitRequest, commit 
 	if err := (auditLimit{s}).admit(tenant, subs); err != nil {
 		return nil, err
 	}
-	rs, err := commit(ctx, tenant, subs)
+	rs, err := backupSource{s}.noting(commit)(ctx, tenant, subs)
 	if errors.Is(err, edge.ErrUnauthenticated) {
 		// A deposed leader does not know the keys that its successor has registered.
 		if err := s.gate.Sync(ctx); err != nil {

@@ -31,6 +31,9 @@ func (n *nodeService) ReadIndex(ctx context.Context, _ *cretov1.ReadIndexRequest
 	if len(metadata.ValueFromIncomingContext(ctx, probeHeader)) == 0 {
 		n.s.syncTime(ctx)
 	}
+	if err := (backupSource{n.s}).awaitForPeer(ctx); err != nil {
+		return nil, err
+	}
 	i, err := n.s.indexForPeer(ctx)
 	if err != nil {
 		return nil, err

@@ -10,6 +10,7 @@ import (
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
 	"github.com/creto-systems/creto/nhi/registry"
+	"github.com/creto-systems/creto/ops/backupwait"
 	"github.com/creto-systems/creto/oversight/approvalapi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
@@ -90,7 +91,9 @@ func (r *retentionService) ListErasures(ctx context.Context, req *cretov1.ListEr
 			if err != nil {
 				return err
 			}
-			resp.Erasures = append(resp.Erasures, e)
+			if resp.Erasures = append(resp.Erasures, e); e.GetDone() {
+				backupwait.Require(ctx)
+			}
 		}
 		return nil
 	})
@@ -106,6 +109,9 @@ func (r *retentionService) GetErasure(ctx context.Context, req *cretov1.GetErasu
 	err := r.s.tenantRead(ctx, req.GetTenant(), req.GetConsistency(), func(snap *ledger.Snapshot, t ledger.Tenant, info *cretov1.ReadInfo) (err error) {
 		resp.Read = info
 		resp.Erasure, err = r.erasure(snap, t, req.GetIndex())
+		if resp.Erasure.GetDone() {
+			backupwait.Require(ctx)
+		}
 		return err
 	})
 	if err != nil {

@@ -50,6 +50,14 @@ type scimTest struct {
 }
 
 func newSCIMTest(t *testing.T, edits ...func(*datadir.OIDCConfig)) *scimTest {
+	return newSCIMTestWith(t, func(c *datadir.Config) {
+		for _, edit := range edits {
+			edit(&c.Console.OIDC[0])
+		}
+	})
+}
+
+func newSCIMTestWith(t *testing.T, edit func(*datadir.Config)) *scimTest {
 	s := &scimTest{provider: must(mockoidc.Run()), tokenFile: filepath.Join(t.TempDir(), "token")}
 	t.Cleanup(func() { s.provider.Shutdown() })
 	must(0, os.WriteFile(s.tokenFile, []byte(scimToken+"\n"), 0o600))
@@ -60,9 +68,7 @@ func newSCIMTest(t *testing.T, edits ...func(*datadir.OIDCConfig)) *scimTest {
 			Tenant: o.dev.Tenant, Issuer: s.provider.Issuer(), ClientID: s.provider.ClientID,
 			ClientSecretFile: s.tokenFile + ".secret", SCIMTokenFile: s.tokenFile,
 		}}
-		for _, edit := range edits {
-			edit(&c.Console.OIDC[0])
-		}
+		edit(c)
 	}})
 	s.signInTest = &signInTest{cluster: c, account: "t/" + c.Tenant.String() + "/account"}
 	s.api = must(creto.Dial(t.Context(), creto.Options{Addrs: []string{c.Servers()[0].GRPCAddr()}, CA: c.AdminSVID.Bundle, Token: c.ReadToken}))

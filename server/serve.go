@@ -100,7 +100,7 @@ func (s *Server) register() error {
 			},
 		}}
 		w.level, w.awaitRecovery, w.authorizeOwner = s.levelGate, s.awaitRecovery, s.authorizeOwner
-		w.resolveAccount = accountNames{s}.resolve
+		w.resolveAccount, w.awaitBackup = accountNames{s}.resolve, backupSource{s}.waiter()
 		return w
 	}
 	build := func(local bool, creds credentials.TransportCredentials, streams int) *grpc.Server {

@@ -383,7 +383,7 @@ func (s *Server) open() error {
 	s.invoices = s.newInvoiceService()
 	s.edge = edge.New(edge.Config{
 		State: edgeState{s.ledger, s.views}, Proposer: timedProposer{proposer{s.raft}, s.time}, Forwarder: s, KEK: s.keys,
-		Authorizer: s.domains.AuthorizerWith(func() bool { return s.remoteBackups.rolledBack() }),
+		Authorizer: s.domains.AuthorizerWith(func() bool { return s.remoteBackups.superseded() }),
 		Pricer:     s.domains.Pricer(func(name string) bool { _, ok := s.ledger.Kind(name); return ok }),
 		Random:     rand.Reader, Workers: s.pool, Now: s.now, Node: s.identity.ID, NodeKey: s.identity.Key,
 		LedgerID: func() nhi.Digest { return s.identity.LedgerID }, Logger: s.log, Screen: s.invoices.Screen,

@@ -171,7 +171,7 @@ func (g signer) submitSigned(ctx context.Context, e *nhi.Event, signed []edge.Su
 	ctx, cancel := context.WithTimeout(ctx, relayTimeout)
 	defer cancel()
 	for {
-		results, err := s.edge.Submit(ctx, e.Tenant, signed)
+		results, err := backupSource{s}.noting(s.edge.Submit)(ctx, e.Tenant, signed)
 		if err == nil {
 			return results, nil
 		}

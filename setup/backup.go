@@ -1,7 +1,6 @@
 package setup
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -29,8 +28,11 @@ func (s backups) checkNewBucket(ctx context.Context, current *cretov1.RemoteBack
 		return nil
 	}
 	if current != nil && s.File.Backups == current.GetUrl() {
-		if strings.HasPrefix(current.GetError(), remote.ErrRolledBack.Error()) && *cmp.Or(s.File.ContinuousBackups, new(true)) {
+		if strings.HasPrefix(current.GetError(), remote.ErrRolledBack.Error()) {
 			return fmt.Errorf("%s; agents are refused. Stop the nodes, and run setup with --restore %s; see docs/runbooks/restore.md#after-a-rollback", current.GetError(), Newest)
+		}
+		if strings.HasPrefix(current.GetError(), remote.ErrReplaced.Error()) {
+			return fmt.Errorf("%s; agents are refused. Stop these nodes; see docs/runbooks/backup-old.md#another-cluster-uses-the-bucket", current.GetError())
 		}
 		return nil
 	}
@@ -49,14 +51,15 @@ func (s backups) write(ctx context.Context, st *cretov1.RemoteBackupStatus) erro
 	if s.File.Backups == "" && s.File.Node.Backup.Dir == "" {
 		s.Print("Backups stay on the hosts' data disks, and are lost with them. To store them elsewhere, add `backups` to %s.", s.File.Path)
 	}
-	owed := s.pendingFile()
-	if st == nil || s.changes == 0 && st.GetError() == "" && !hosts.Exists(owed) {
+	reports := func(err error) bool { return strings.HasPrefix(st.GetError(), err.Error()) }
+	owed, hasFailed := s.pendingFile(), st.GetError() != "" && !reports(remote.ErrOtherWriter) && !reports(remote.ErrCold)
+	if st == nil || s.changes == 0 && !hasFailed && !hosts.Exists(owed) {
 		return nil
 	}
 	if err := s.owe(); err != nil {
 		return err
 	}
-	if st.GetUrl() != s.File.Backups && strings.HasPrefix(st.GetError(), remote.ErrRolledBack.Error()) {
+	if st.GetUrl() != s.File.Backups && (reports(remote.ErrRolledBack) || reports(remote.ErrReplaced)) {
 		s.Log("No backup is written, and agents are refused, until the nodes run with the file's `backups`.")
 		return nil
 	}

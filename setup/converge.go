@@ -8,6 +8,7 @@ import (
 	"reflect"
 	"slices"
 
+	"github.com/creto-systems/creto/ops/backupwait"
 	"github.com/creto-systems/creto/setup/hosts"
 	"github.com/creto-systems/creto/setup/tenant"
 )
@@ -142,7 +143,7 @@ func (s *Setup) applyTenant(ctx context.Context, p *tenant.Plan) error {
 			return err
 		}
 	}
-	return p.Apply(ctx)
+	return p.Apply(backupwait.Defer(ctx)) // the run ends with a backup
 }
 
 // applyToHosts updates the hosts, and takes the steps that need all of them updated.

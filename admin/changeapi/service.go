@@ -24,6 +24,7 @@ import (
 	"github.com/creto-systems/creto/nhi/authz/roles"
 	"github.com/creto-systems/creto/nhi/canon"
 	"github.com/creto-systems/creto/nhi/registry"
+	"github.com/creto-systems/creto/ops/backupwait"
 	"github.com/creto-systems/creto/oversight"
 	"github.com/creto-systems/creto/oversight/approvalapi"
 	oversightkind "github.com/creto-systems/creto/oversight/kind"
@@ -236,6 +237,7 @@ func (s *Service) GetChange(ctx context.Context, req *cretov1.GetChangeRequest) 
 			}
 			return err
 		case request.Done:
+			backupwait.Require(ctx) // another request, or the leader, has committed its events
 			return s.addResults(state, r, req.GetFromIndex(), resp)
 		}
 		return nil

@@ -7,6 +7,7 @@ import (
 
 	"github.com/creto-systems/creto/meter/price"
 	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/ops/backupwait"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
 
@@ -50,8 +51,8 @@ func (p *Plan) Apply(ctx context.Context, cfg ApplyConfig) error {
 	if err != nil {
 		return err
 	}
-	for _, c := range steps {
-		if err := p.submit(ctx, cfg, c); err != nil {
+	for i, c := range steps {
+		if err := p.submit(backupwait.Step(ctx, i == len(steps)-1), cfg, c); err != nil {
 			return fmt.Errorf("%s %s: %w", c.Resource, c.Name, err)
 		}
 		if c.book != nil {

@@ -12,6 +12,7 @@ import (
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/ops/backupwait"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
@@ -83,14 +84,14 @@ func Collect(ctx context.Context, conn grpc.ClientConnInterface, signer Submitte
 	var results []*Collection
 	seen := make(map[string]bool)
 	for _, number := range req.Numbers {
-		if seen[number] {
-			continue
+		if !seen[number] {
+			results, seen[number] = append(results, &Collection{Number: number}), true
 		}
-		c := &Collection{Number: number}
-		if err := c.request(ctx, conn, signer, req); err != nil {
-			return nil, fmt.Errorf("collect %s: %w", number, err)
+	}
+	for i, c := range results {
+		if err := c.request(backupwait.Step(ctx, i == len(results)-1), conn, signer, req); err != nil {
+			return nil, fmt.Errorf("collect %s: %w", c.Number, err)
 		}
-		results, seen[number] = append(results, c), true
 	}
 	if err := awaitPayments(ctx, conn, signer.Tenant(), results, req.Wait); err != nil {
 		return nil, err

@@ -17,6 +17,7 @@ import (
 	"github.com/creto-systems/creto/internal/textfile"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
+	"github.com/creto-systems/creto/ops/backupwait"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
@@ -43,6 +44,7 @@ func (env *Env) DialNodes(ctx context.Context, addrs []string, attempts int) (*c
 		return nil, exit.UsageError(errors.New("no trust bundle"), "pass the cluster's CA certificate with --ca FILE or CRETO_CA")
 	}
 	o := creto.Options{Addrs: addrs, CA: s.CA, Cert: s.Cert, Key: s.key, Attempts: attempts, SkipScaleCheck: true}
+	o.OnBackupPending = func() { env.backupWarning.Do(func() { env.Infof("warning: %s", backupwait.Warning) }) }
 	if err := env.Settings.authenticate(ctx, &o); err != nil {
 		return nil, err
 	}

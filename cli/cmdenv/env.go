@@ -31,11 +31,12 @@ type Env struct {
 	missing     []string // from Incomplete
 	NoHelp      error    // help was asked for about a command that does not exist
 
-	connected atomic.Bool            // the command has dialed the cluster
-	keysRead  sync.Map               // paths of the key files that the command has read
-	deputy    atomic.Pointer[nhi.ID] // the registrar or tenant admin who signs, until its token is checked
-	names     nameCache
-	labels    func(names.Kind, []nhi.ID) map[string]string // by the text of the ID
+	connected     atomic.Bool            // the command has dialed the cluster
+	keysRead      sync.Map               // paths of the key files that the command has read
+	deputy        atomic.Pointer[nhi.ID] // the registrar or tenant admin who signs, until its token is checked
+	backupWarning sync.Once
+	names         nameCache
+	labels        func(names.Kind, []nhi.ID) map[string]string // by the text of the ID
 
 	meters func(name string) *cretov1.Meter
 }

@@ -37,10 +37,13 @@ func (c *Conn) Close() error {
 	return nil
 }
 
-// Invoke makes a unary call. Of the options, it supports OnFinish, and ForceCodec for the request.
+// Invoke makes a unary call. Of the options, it supports OnFinish, Trailer, and ForceCodec for the request.
 func (c *Conn) Invoke(ctx context.Context, method string, request, reply any, opts ...grpc.CallOption) (err error) {
+	trailer := new(metadata.MD)
 	for _, option := range opts {
 		switch o := option.(type) {
+		case grpc.TrailerCallOption:
+			trailer = o.TrailerAddr
 		case grpc.OnFinishCallOption:
 			defer func() { o.OnFinish(err) }()
 		case grpc.ForceCodecCallOption:
@@ -62,6 +65,7 @@ func (c *Conn) Invoke(ctx context.Context, method string, request, reply any, op
 		case n != 1:
 			return status.Errorf(codes.Internal, "%s returned %d messages instead of one", method, n)
 		default:
+			*trailer = call.trailer
 			return nil
 		}
 	}
@@ -74,6 +78,7 @@ type Call struct {
 	cancel  context.CancelCauseFunc
 	silence *time.Timer
 	body    io.ReadCloser
+	trailer metadata.MD
 	err     error
 }
 
@@ -127,6 +132,7 @@ func (c *Call) Recv(reply any) error {
 			if c.err = parseTrailer(string(data)); !errors.Is(c.err, io.EOF) {
 				return c.end(c.err)
 			}
+			c.trailer = metadata.New(trailerFields(string(data)))
 			_ = c.end(nil)
 		case kind == frameMessage && proto.Unmarshal(data, reply.(proto.Message)) == nil:
 			return nil

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/emptypb"
@@ -69,13 +70,26 @@ func formatTrailer(st *status.Status) []byte {
 	return text
 }
 
-// parseTrailer returns a call's error, or io.EOF if it succeeded.
-func parseTrailer(text string) error {
+func formatMetadata(md metadata.MD) (text []byte) {
+	for name, values := range md {
+		text = fmt.Appendf(text, "%s: %s\r\n", name, values[0])
+	}
+	return text
+}
+
+// trailerFields returns the fields of a trailer frame, by their names in lower case.
+func trailerFields(text string) map[string]string {
 	fields := map[string]string{}
 	for line := range strings.Lines(text) {
 		name, value, _ := strings.Cut(line, ":")
 		fields[strings.ToLower(name)] = strings.TrimSpace(value)
 	}
+	return fields
+}
+
+// parseTrailer returns a call's error, or io.EOF if it succeeded.
+func parseTrailer(text string) error {
+	fields := trailerFields(text)
 	code, codeErr := strconv.ParseUint(fields["grpc-status"], 10, 8)
 	message, messageErr := url.PathUnescape(fields["grpc-message"])
 	details, detailsErr := base64.RawStdEncoding.DecodeString(strings.TrimRight(fields["grpc-status-details-bin"], "="))

@@ -22,6 +22,7 @@ type Handler struct {
 	Conn       grpc.ClientConnInterface
 	Allow      func(method string) error // returns a status if the method is not served
 	Headers    []string                  // the only headers that become metadata
+	Trailers   []string                  // the only trailers that are passed on
 	MaxRequest int                       // bytes
 }
 
@@ -34,11 +35,13 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Content-Type", contentType)
 	w.Header().Set("Cache-Control", "no-store")
 	w.Header().Set("X-Accel-Buffering", "no") // nginx would hold back a stream's messages
-	err := h.relay(w, r)
-	_ = writeFrame(w, frameTrailer, formatTrailer(status.Convert(err))) // the client may be gone
+	trailer := metadata.MD{}
+	err := h.relay(w, r, trailer)
+	_ = writeFrame(w, frameTrailer, append(formatTrailer(status.Convert(err)), formatMetadata(trailer)...)) // the client may be gone
 }
 
-func (h *Handler) relay(w http.ResponseWriter, r *http.Request) error {
+// relay makes the call, and fills in trailer if it succeeds.
+func (h *Handler) relay(w http.ResponseWriter, r *http.Request, trailer metadata.MD) error {
 	kind, request, err := readFrame(r.Body, h.MaxRequest)
 	if status.Code(err) == codes.ResourceExhausted {
 		return err
@@ -89,6 +92,9 @@ func (h *Handler) relay(w http.ResponseWriter, r *http.Request) error {
 	for err == nil {
 		out := rawMessage(nil)
 		if err = stream.RecvMsg(out); errors.Is(err, io.EOF) {
+			for _, name := range h.Trailers {
+				trailer.Set(name, stream.Trailer().Get(name)...)
+			}
 			return nil
 		} else if err == nil {
 			err = write(frameMessage, out.ProtoReflect().GetUnknown())

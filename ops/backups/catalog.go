@@ -26,7 +26,8 @@ import (
 // backup took. STEM is NUMBER-TIME-DAYSd, and ends with -restored-ID after a restore.
 //
 // A backup is a base of the log if the empty object state/STEM.log-after-INDEX exists too. Its state
-// and its keyring are then of one snapshot, at that Raft index.
+// and its keyring are then of one snapshot, at that Raft index. That object is written first, so
+// that a cluster that a restore has replaced learns of it before the new base is complete.
 const (
 	stateDir     = "/state"
 	keyringDir   = "/keyrings"
@@ -49,6 +50,7 @@ type entry struct {
 	bytes                        int64
 	took                         time.Duration
 	hasState, hasKeyring, marked bool
+	coldState, coldKeyring       bool
 }
 
 func (e entry) stem() string {
@@ -70,6 +72,11 @@ func (e entry) baseMarker() string {
 }
 
 func (e entry) isBase() bool { return e.index > 0 }
+
+// isReplayable reports whether a restore can load the backup now, and apply the log to it.
+func (e entry) isReplayable() bool {
+	return e.isBase() && e.hasKeyring && !e.coldState && !e.coldKeyring
+}
 
 // complete reports whether the backup can be restored. Its keyring may have expired since.
 func (e entry) complete() bool { return e.marked && e.hasState }
@@ -111,9 +118,9 @@ func catalog(dir string, objects []bucket.Object) []entry {
 		switch o.Name {
 		case e.baseMarker():
 		case e.state():
-			e.hasState, e.bytes = true, o.Size
+			e.hasState, e.bytes, e.coldState = true, o.Size, o.Cold
 		case e.keyring():
-			e.hasKeyring = true
+			e.hasKeyring, e.coldKeyring = true, o.Cold
 		case e.marker():
 			e.marked = true
 		default:

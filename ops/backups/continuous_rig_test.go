@@ -36,7 +36,9 @@ type liveCluster struct {
 	mu       sync.Mutex // guards f and the fields below
 	signer   *ledgertest.Identity
 	restore  string
-	retained uint64 // first index of the Raft log
+	restored time.Time
+	cold     []string // names of objects
+	retained uint64   // first index of the Raft log
 	skips    [][]byte
 	listing  func() error // runs before each list
 }
@@ -210,13 +212,23 @@ func (r restored) wantReadable(t *testing.T, want map[uint64]bool) {
 }
 
 func (c *liveCluster) List(ctx context.Context, dir string) ([]bucket.Object, error) {
+	return c.ListAfter(ctx, dir, "")
+}
+
+func (c *liveCluster) ListAfter(ctx context.Context, dir, after string) ([]bucket.Object, error) {
 	var listing func() error
 	if c.change(func() { listing = c.listing }); listing != nil {
 		if err := listing(); err != nil {
 			return nil, err
 		}
 	}
-	return c.Bucket.List(ctx, dir)
+	objects, err := c.Bucket.ListAfter(ctx, dir, after)
+	c.change(func() {
+		for i, o := range objects {
+			objects[i].Cold = slices.Contains(c.cold, o.Name)
+		}
+	})
+	return objects, err
 }
 
 func (c *liveCluster) Ready() <-chan struct{}                  { return new(fakeNode).Ready() }
@@ -227,7 +239,7 @@ func (c *liveCluster) LedgerTime() (time.Time, error)          { return time.Now
 
 func (c *liveCluster) Ledger(context.Context) (l Ledger, _ error) {
 	c.change(func() {
-		l = Ledger{ID: c.f.LedgerID, Restore: c.restore, HasTenant: true, Level: level.Supported, KeyringLifetime: 35 * day}
+		l = Ledger{ID: c.f.LedgerID, Restore: c.restore, Restored: c.restored, Resumed: c.restored, HasTenant: true, Level: level.Supported, KeyringLifetime: 35 * day}
 	})
 	return l, nil
 }

@@ -181,6 +181,7 @@ func TestReplayOfRotationErasureAndSkip(t *testing.T) {
 }
 
 func TestGapStartsABase(t *testing.T) {
+	noticed := map[string]time.Duration{"lost object": relistInterval, "damaged object": day, "damaged newest object": day}
 	for name, fault := range map[string]func(c *liveCluster){
 		"truncated Raft log": func(c *liveCluster) {
 			c.register("bob")
@@ -202,6 +203,7 @@ func TestGapStartsABase(t *testing.T) {
 			r := c.start()
 			c.minute("ada")
 			fault(c)
+			advance(noticed[name])
 			c.minute("cleo")
 			last := c.minute("dan")
 			if all, _ := c.objects(); len(all) != 2 || r.Status().Last != time.Now() {
@@ -221,7 +223,7 @@ func TestLogCatchesUpAfterAnOutage(t *testing.T) {
 		c.change(func() { c.listing = func() error { return errors.New("unreachable") } })
 		c.minute("ada")
 		last := c.minute("bob")
-		if st := r.Status(); st.Err == nil || time.Since(st.Last) != 2*time.Minute || r.RolledBack() != nil {
+		if st := r.Status(); st.Err == nil || time.Since(st.Last) != 2*time.Minute || r.Superseded() != nil {
 			t.Errorf("got %+v, want an error and a loss of two minutes", st)
 		}
 		c.change(func() { c.listing = nil })
@@ -297,16 +299,16 @@ func TestRollback(t *testing.T) {
 				}
 				c.change(func() { c.listing = func() error { return errors.New("unreachable") } })
 				c.minute("cleo")
-				if err := r.Status().Err; !errors.Is(r.RolledBack(), ErrRolledBack) || !strings.HasPrefix(err.Error(), ErrRolledBack.Error()) {
-					t.Errorf("got %v and the status %v, want a rollback", r.RolledBack(), err)
+				if err := r.Status().Err; !errors.Is(r.Superseded(), ErrRolledBack) || !strings.HasPrefix(err.Error(), ErrRolledBack.Error()) {
+					t.Errorf("got %v and the status %v, want a rollback", r.Superseded(), err)
 				}
 				if allNow, logsNow := c.objects(); !slices.Equal(all, allNow) || !slices.Equal(logs, logsNow) {
 					t.Errorf("got %v and %v, want the bucket unchanged", allNow, logsNow)
 				}
 
-				c.change(func() { c.listing, c.restore = nil, "0a1b" }) // by a restore or a recovery
+				c.change(func() { c.listing, c.restore, c.restored = nil, "0a1b", time.Now() }) // by a restore or a recovery
 				r = c.start()
-				if err := errors.Join(r.RolledBack(), r.Status().Err); err != nil {
+				if err := errors.Join(r.Superseded(), r.Status().Err); err != nil {
 					t.Errorf("got %v after a restore, want backups", err)
 				}
 			})
@@ -323,17 +325,17 @@ func TestRollbackWithinOneSeal(t *testing.T) {
 		c.register("x")
 		c.register("y")
 		r := c.start()
-		if !errors.Is(r.RolledBack(), ErrRolledBack) {
-			t.Fatalf("got %v, want a rollback", r.RolledBack())
+		if !errors.Is(r.Superseded(), ErrRolledBack) {
+			t.Fatalf("got %v, want a rollback", r.Superseded())
 		}
 		c.change(func() { c.retained = head + 1 })
 		advance(LogInterval)
-		if r.RolledBack() == nil {
+		if r.Superseded() == nil {
 			t.Error("the truncation of the Raft log has ended the alarm")
 		}
 		c.lose(c.logTo(head))
 		advance(maxLogRetry)
-		if err := r.RolledBack(); err != nil {
+		if err := r.Superseded(); err != nil {
 			t.Errorf("got %v without the object, want no alarm", err)
 		}
 	})
@@ -398,7 +400,7 @@ func TestDivergedLeaderIsNoRollback(t *testing.T) {
 		c.f.Log = sound
 		r := c.start()
 		last := c.minute("dan")
-		if err := r.RolledBack(); err != nil {
+		if err := r.Superseded(); err != nil {
 			t.Errorf("got %v, want no alarm", err)
 		}
 		c.wantRestore(newest, last, "")
@@ -451,7 +453,7 @@ func TestBaseDue(t *testing.T) {
 	}
 }
 
-// Log objects expire by their oldest command, even after continuous backups were turned off.
+// Log objects expire by their oldest command.
 func TestLogObjectsExpire(t *testing.T) {
 	c := newFakeCluster(t)
 	synctest.Test(t, func(t *testing.T) {

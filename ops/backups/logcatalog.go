@@ -32,6 +32,7 @@ type logRange struct {
 	lifetime   time.Duration
 	restore    string
 	bytes      int64
+	cold       bool
 }
 
 func (s logRange) name() string {
@@ -60,7 +61,7 @@ func logCatalog(dir string, objects []bucket.Object) (all logRanges) {
 		if m == nil {
 			continue
 		}
-		s := logRange{dir: dir, restore: m[6], bytes: o.Size} // the name is compared below
+		s := logRange{dir: dir, restore: m[6], bytes: o.Size, cold: o.Cold} // the name is compared below
 		s.from, _ = strconv.ParseUint(m[1], 10, 64)
 		s.to, _ = strconv.ParseUint(m[2], 10, 64)
 		s.start, _ = time.Parse(timeLayout, m[3])
@@ -70,10 +71,14 @@ func logCatalog(dir string, objects []bucket.Object) (all logRanges) {
 			all = append(all, s)
 		}
 	}
+	all.sort()
+	return all
+}
+
+func (all logRanges) sort() {
 	slices.SortFunc(all, func(a, b logRange) int {
 		return cmp.Or(cmp.Compare(a.to, b.to), a.end.Compare(b.end), cmp.Compare(a.from, b.from))
 	})
-	return all
 }
 
 // of returns the objects that were written after a restore and before the next.

@@ -14,7 +14,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/creto-systems/creto/internal/ctxtime"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/replay"
@@ -23,7 +22,7 @@ import (
 )
 
 const (
-	// LogInterval is how often the leader uploads the commands that were committed.
+	// LogInterval is the longest time between uploads of the commands that were committed.
 	LogInterval = time.Minute
 	// logLevel keeps nodes that would not delete log objects by the erasure deadline from leading.
 	logLevel    = level.V8
@@ -58,15 +57,18 @@ type Base struct {
 }
 
 type logStatus struct {
-	listed   time.Time
-	covered  time.Time // a restore would have everything that was committed before it
-	broken   uint64    // number of the newest base, if the log after it has a gap
-	damaged  []string  // names of objects
-	err      error
-	failures uint64
+	listed     time.Time
+	covered    time.Time // a restore would have everything that was committed before it
+	restorable uint64    // the last index that a restore would have
+	overdue    bool      // a wait has timed out since restorable last grew
+	broken     uint64    // number of the newest base, if the log after it has a gap
+	damaged    []string  // names of objects
+	err        error
+	failures   uint64
+	changed    chan struct{} // closed when another status replaces this one
 	// These two outlast the leadership, so that agents stay refused while a bucket is unreachable.
-	rolledBack error
-	evidence   string // name of the object that shows the rollback
+	superseded error  // matches ErrRolledBack or ErrReplaced
+	evidence   string // name of the object that shows a rollback
 }
 
 // logWriter uploads the commands that the leader has applied. The bucket is its only lasting state.
@@ -75,10 +77,14 @@ type logWriter struct {
 	RemoteConfig
 	needBase func()
 
-	turn     chan struct{}    // full while a flush runs; it guards the next three fields
-	head     *logHead         // the newest object that was verified
-	unusable map[string]error // by name, why an object is damaged or its signer unknown
-	scrubbed uint64           // the last index of the object that scrub read last
+	lister   lister
+	unusable unusableLogs
+
+	turn chan struct{} // full while a flush runs; it guards head
+	head *logHead      // the newest object that was verified
+
+	wanted           atomic.Uint64 // the highest index of StartUpload and Await
+	started, awaited chan struct{} // capacity 1: one of them was called
 
 	mu     sync.Mutex                // serializes changes of status
 	status atomic.Pointer[logStatus] // every event of an agent reads it
@@ -90,35 +96,35 @@ type logHead struct {
 }
 
 func newLogWriter(cfg RemoteConfig, needBase func()) *logWriter {
-	w := &logWriter{RemoteConfig: cfg, needBase: needBase, turn: make(chan struct{}, 1), unusable: map[string]error{}}
-	w.status.Store(new(logStatus))
+	w := &logWriter{
+		RemoteConfig: cfg, needBase: needBase, lister: lister{bucket: cfg.Bucket},
+		turn: make(chan struct{}, 1), started: make(chan struct{}, 1), awaited: make(chan struct{}, 1),
+	}
+	w.unusable.clear()
+	w.status.Store(&logStatus{changed: make(chan struct{})})
 	return w
 }
 
-// current, reset and flush do nothing for a nil writer.
-func (w *logWriter) current() logStatus {
-	if w == nil {
-		return logStatus{}
-	}
-	return *w.status.Load()
-}
+func (w *logWriter) current() logStatus { return *w.status.Load() }
 
 func (w *logWriter) update(change func(*logStatus)) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	st := w.current()
+	defer close(st.changed)
 	change(&st)
+	st.changed = make(chan struct{})
 	w.status.Store(&st)
 }
 
 // reset is called when the node no longer leads, and no flush runs.
 func (w *logWriter) reset() {
-	if w != nil {
-		w.head, w.unusable = nil, map[string]error{}
-		w.update(func(st *logStatus) {
-			*st = logStatus{failures: st.failures, rolledBack: st.rolledBack, evidence: st.evidence}
-		})
-	}
+	w.head = nil
+	w.unusable.clear()
+	w.lister.reset()
+	w.update(func(st *logStatus) {
+		*st = logStatus{failures: st.failures, superseded: st.superseded, evidence: st.evidence}
+	})
 }
 
 func (w *logWriter) exclusively(ctx context.Context, do func() error) error {
@@ -133,24 +139,23 @@ func (w *logWriter) exclusively(ctx context.Context, do func() error) error {
 
 func (w *logWriter) run(ctx context.Context) {
 	for retry := firstRetry; ctx.Err() == nil; {
-		next := time.Now().Add(LogInterval)
+		start := time.Now()
+		next, earliest := start.Add(LogInterval), start.Add(uploadSpacing)
 		if err := w.flush(ctx, nil); err == nil {
 			retry = firstRetry
 		} else if ctx.Err() == nil {
 			w.Logger.ErrorContext(ctx, "continuous backup failed", "err", err)
 			w.update(func(st *logStatus) { st.failures++ })
 			next, retry = time.Now().Add(retry), min(2*retry, maxLogRetry)
+			earliest = next
 		}
-		_ = ctxtime.Sleep(ctx, time.Until(next))
+		w.pause(ctx, next, earliest)
 	}
 }
 
 // flush uploads everything that was committed before the call. It then calls completeBase, if that
 // is not nil, so that no other flush reports on a list without that base.
 func (w *logWriter) flush(ctx context.Context, completeBase func() (entry, error)) error {
-	if w == nil {
-		return nil
-	}
 	return w.exclusively(ctx, func() error {
 		base, logs, at, err := w.extend(ctx)
 		if ctx.Err() == nil {
@@ -169,14 +174,20 @@ func (w *logWriter) flush(ctx context.Context, completeBase func() (entry, error
 // observe records how much a restore would have, if the log has everything before a time.
 func (w *logWriter) observe(base entry, logs logRanges, at time.Time) {
 	var broken uint64
-	switch last := logs.reach(base.index); {
-	case !base.isBase() || !base.hasKeyring || w.head == nil:
+	last := logs.reach(base.index)
+	switch {
+	case !base.isReplayable():
+		at, last = base.at, logRange{}
+	case w.head == nil:
 		at = base.at
 	case last.to < w.head.to:
 		at, broken = cmp.Or(last.end, base.at), base.number
 		defer w.needBase()
 	}
-	w.update(func(st *logStatus) { st.listed, st.covered, st.broken = time.Now(), at, broken })
+	w.update(func(st *logStatus) {
+		st.overdue = st.overdue && last.to <= st.restorable
+		st.listed, st.covered, st.restorable, st.broken = time.Now(), at, last.to, broken
+	})
 }
 
 // extend writes the next object. It returns the newest backup and the usable objects since the last
@@ -186,11 +197,18 @@ func (w *logWriter) extend(ctx context.Context) (base entry, logs logRanges, at 
 	if err != nil {
 		return base, nil, at, err
 	}
-	all, logs, err := list(ctx, w.Bucket, l.ID)
+	var from uint64
+	if w.head != nil {
+		from = w.head.from
+	}
+	listed, err := w.lister.listFrom(ctx, l, from)
+	if err == nil {
+		err = w.checkReplaced(listed, l)
+	}
 	if err != nil {
 		return base, nil, at, err
 	}
-	if logs = logs.of(l.Restore); !slices.ContainsFunc(logs, w.isHead) {
+	if logs = listed.logs.of(l.Restore); !slices.ContainsFunc(logs, w.isHead) {
 		w.head = nil
 	}
 	if err := w.findHead(ctx, logs); err != nil {
@@ -209,13 +227,21 @@ func (w *logWriter) extend(ctx context.Context) (base entry, logs logRanges, at 
 			logs = append(logs, w.head.logRange)
 		}
 	}
-	if base = newestOf(all, l.Restore); err == nil && base.isBase() {
-		w.scrub(ctx, logs, base.index)
-	}
-	return base, w.withoutDamaged(logs), at, err
+	return newestOf(listed.all, l.Restore), w.withoutDamaged(logs), at, err
 }
 
-func (w *logWriter) isHead(s logRange) bool { return w.head != nil && s.name() == w.head.name() }
+// checkReplaced records in the status if a restore has replaced the cluster. checkRollback clears that.
+func (w *logWriter) checkReplaced(listed *listing, l Ledger) error {
+	err := listed.checkReplaced(l)
+	if err != nil {
+		w.update(func(st *logStatus) { st.superseded, st.evidence = err, "" })
+	}
+	return err
+}
+
+func (w *logWriter) isHead(s logRange) bool {
+	return w.head != nil && s.to == w.head.to && s.name() == w.head.name()
+}
 
 // findHead finds the last object that a voter has signed. There may be none.
 func (w *logWriter) findHead(ctx context.Context, logs logRanges) error {
@@ -223,11 +249,11 @@ func (w *logWriter) findHead(ctx context.Context, logs logRanges) error {
 		if w.isHead(s) {
 			break
 		}
-		if w.unusable[s.name()] != nil {
+		if w.unusable.why(s) != nil || s.cold {
 			continue
 		}
 		err := w.adopt(ctx, s)
-		if w.unusable[s.name()] == nil {
+		if w.unusable.why(s) == nil {
 			return err
 		}
 		w.Logger.WarnContext(ctx, "log object is ignored", "err", err)
@@ -254,7 +280,7 @@ func (w *logWriter) adopt(ctx context.Context, s logRange) error {
 		err = errUnknownSigner
 	}
 	if errors.Is(err, replay.ErrDamaged) || errors.Is(err, errUnknownSigner) {
-		w.unusable[s.name()] = err
+		w.unusable.set(s, err)
 	}
 	if err != nil {
 		return fmt.Errorf("verify %s: %w", s.name(), err)
@@ -265,6 +291,10 @@ func (w *logWriter) adopt(ctx context.Context, s logRange) error {
 
 // describe returns the object that follows the head, or nil if none is needed.
 func (w *logWriter) describe(ctx context.Context, l Ledger) (*replay.File, error) {
+	if l.Level < logLevel && w.head == nil {
+		w.update(func(st *logStatus) { st.superseded, st.evidence = nil, "" })
+		return nil, nil
+	}
 	snap, err := w.Log.Snapshot(ctx)
 	if err != nil {
 		return nil, err

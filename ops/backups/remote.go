@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 	"slices"
 	"sync"
 	"time"
@@ -33,8 +34,6 @@ var (
 	ErrNoTenant  = errors.New("the ledger has no tenant yet, so there is nothing to back up")
 )
 
-var errOtherCluster = errors.New("another cluster of this ledger has written the newest backup; stop that cluster, or give it another URL")
-
 // Cluster is the node that writes remote backups while it leads.
 type Cluster interface {
 	Source
@@ -47,18 +46,20 @@ type Cluster interface {
 type Ledger struct {
 	ID nhi.Digest
 	// Restore identifies the last restore or recovery, in hexadecimal. It is empty before the first.
-	Restore         string
-	HasTenant       bool
-	Level           uint32
-	KeyringLifetime time.Duration
-	StateBytes      int64 // on this node's disk
+	Restore string
+	// Restored is when an operator prepared it, and Resumed when the cluster recorded it, if that is later.
+	Restored, Resumed time.Time
+	HasTenant         bool
+	Level             uint32
+	KeyringLifetime   time.Duration
+	StateBytes        int64 // on this node's disk
 }
 
 // RemoteConfig configures a [Remote].
 type RemoteConfig struct {
 	Bucket  bucket.Bucket
 	Cluster Cluster
-	Log     LogSource // nil without continuous backups
+	Log     LogSource
 	Logger  *slog.Logger
 	// These two are set for a directory. CheckSpace returns an error if nothing more may be written
 	// to it, and OnDataDisk reports whether it shares a file system with the node's data.
@@ -67,7 +68,7 @@ type RemoteConfig struct {
 }
 
 // RemoteStatus describes the backups since the last restore. File is an object's name. On a
-// follower, only Failures is set. With continuous backups, File is the newest base, and Last is the
+// follower, only Failures is set. From feature level 8, File is the newest base, and Last is the
 // time through which a restore would have everything.
 type RemoteStatus struct {
 	Status
@@ -83,13 +84,14 @@ type RemoteStatus struct {
 type Remote struct {
 	cfg  RemoteConfig
 	wake chan struct{}
-	log  *logWriter // nil without continuous backups
+	log  *logWriter
 
-	mu        sync.Mutex
-	status    RemoteStatus // guarded by mu
-	expiryErr error        // guarded by mu
-	hasBase   bool         // guarded by mu; the newest backup is one that the log continues
-	pending   *request     // guarded by mu
+	mu                 sync.Mutex
+	status             RemoteStatus // guarded by mu
+	expiryErr          error        // guarded by mu
+	coldErr, writerErr error        // guarded by mu; what the last listing showed
+	hasBase            bool         // guarded by mu; the newest backup is one that the log continues
+	pending            *request     // guarded by mu
 }
 
 // request is shared by all callers of Write who wait for the same backup.
@@ -110,15 +112,13 @@ func (q *request) finish(written entry, err error) {
 // NewRemote does not touch the bucket before Run.
 func NewRemote(cfg RemoteConfig) *Remote {
 	r := &Remote{cfg: cfg, wake: make(chan struct{}, 1)}
-	if cfg.Log != nil {
-		r.log = newLogWriter(cfg, r.wakeSchedule)
-	}
+	r.log = newLogWriter(cfg, r.wakeSchedule)
 	return r
 }
 
-// RolledBack returns an error that matches [ErrRolledBack] if the node has found, as the leader, that
-// its state lacks what the cluster had committed. It does no I/O.
-func (r *Remote) RolledBack() error { return r.log.current().rolledBack }
+// Superseded returns an error that matches [ErrRolledBack] or [ErrReplaced] if the node has found, as
+// the leader, that its state is not the ledger's newest. It then writes nothing. It does no I/O.
+func (r *Remote) Superseded() error { return r.log.current().superseded }
 
 func (r *Remote) wakeSchedule() {
 	select {
@@ -137,8 +137,8 @@ func (r *Remote) Status() RemoteStatus {
 		return st
 	}
 	st.DamagedLogs = log.damaged
-	st.Err = cmp.Or(log.rolledBack, log.err, st.Err, r.expiryErr)
-	if r.log != nil && r.hasBase {
+	st.Err = cmp.Or(log.superseded, r.coldErr, log.err, st.Err, r.expiryErr, r.writerErr)
+	if r.hasBase {
 		st.Last, st.Listed, st.Every, st.Slow = log.covered, log.listed, LogInterval, false
 	}
 	return st
@@ -213,9 +213,8 @@ func (r *Remote) lead(ctx context.Context) {
 	var loops sync.WaitGroup
 	loops.Go(func() { r.schedule(ctx) })
 	loops.Go(func() { r.expireKeyrings(ctx) })
-	if r.log != nil {
-		loops.Go(func() { r.log.run(ctx) })
-	}
+	loops.Go(func() { r.log.run(ctx) })
+	loops.Go(func() { r.log.scrub(ctx) })
 	for ctx.Err() == nil && r.cfg.Cluster.Leading() {
 		_ = ctxtime.Sleep(ctx, leaderPoll)
 	}
@@ -223,7 +222,8 @@ func (r *Remote) lead(ctx context.Context) {
 	loops.Wait()
 	r.log.reset()
 	r.update(func(st *RemoteStatus) {
-		*st, r.expiryErr, r.hasBase = RemoteStatus{Status: Status{Failures: st.Failures}}, nil, false
+		*st, r.hasBase = RemoteStatus{Status: Status{Failures: st.Failures}}, false
+		r.expiryErr, r.coldErr, r.writerErr = nil, nil, nil
 	})
 }
 
@@ -267,13 +267,14 @@ func (r *Remote) attempt(ctx context.Context, requested, elected bool) ([]entry,
 	if err != nil {
 		return nil, nil, err
 	}
-	all, logs, err := list(ctx, r.cfg.Bucket, ledger.ID)
+	listed, err := r.list(ctx, ledger, requested)
 	if err != nil {
 		return nil, nil, err
 	}
-	last, continuous := newestOf(all, ledger.Restore), r.log != nil && ledger.Level >= logLevel
+	all, logs := listed.all, listed.logs
+	last, continuous := newestOf(all, ledger.Restore), ledger.Level >= logLevel
 	r.observe(last)
-	if err := cmp.Or(r.RolledBack(), checkLock(ctx, r.cfg.Bucket)); err != nil {
+	if err := cmp.Or(r.log.checkReplaced(listed, ledger), r.Superseded(), checkLock(ctx, r.cfg.Bucket)); err != nil {
 		return nil, nil, err
 	}
 	if !ledger.HasTenant {
@@ -285,9 +286,6 @@ func (r *Remote) attempt(ctx context.Context, requested, elected bool) ([]entry,
 		isDue = r.log.current().broken == last.number || baseDue(last, ledger.KeyringLifetime, time.Now(), logs.of(last.restore).bytesAfter(last.index))
 	}
 	if !requested && !isDue {
-		if all[slices.IndexFunc(all, entry.complete)].restore != ledger.Restore {
-			return nil, nil, errOtherCluster
-		}
 		return all, logs, nil
 	}
 	// This finds a rollback first. It also starts a log that cannot continue, which must precede its base.
@@ -313,7 +311,22 @@ func (r *Remote) attempt(ctx context.Context, requested, elected bool) ([]entry,
 	}
 	r.cfg.Logger.InfoContext(ctx, "remote backup written and verified", "name", next.state(), "bytes", next.bytes)
 	r.observe(next)
-	return slices.Insert(all, 0, next), logs, nil
+	return slices.Concat([]entry{next}, all), logs, nil
+}
+
+// list returns the ledger's objects, and records their problems. It lists all of them hourly, and
+// for a requested backup.
+func (r *Remote) list(ctx context.Context, ledger Ledger, requested bool) (listed *listing, err error) {
+	if lister := &r.log.lister; requested || lister.isStale() {
+		listed, err = lister.listAll(ctx, ledgerDir(ledger.ID))
+	} else {
+		listed, err = lister.listFrom(ctx, ledger, math.MaxUint64)
+	}
+	if err == nil {
+		cold, writer := listed.checkCold(), listed.checkOtherWriter(ledger)
+		r.update(func(*RemoteStatus) { r.coldErr, r.writerErr = cold, writer })
+	}
+	return listed, err
 }
 
 // observe records the newest backup, which is the zero entry if there is none.
@@ -351,6 +364,6 @@ func due(last entry, ledger Ledger) bool {
 // then replays no more than it loads.
 func baseDue(last entry, lifetime time.Duration, now time.Time, logBytes int64) bool {
 	age := now.Sub(last.at)
-	return !last.isBase() || !last.hasKeyring || last.lifetime != lifetime || age < -checkInterval ||
+	return !last.isReplayable() || last.lifetime != lifetime || age < -checkInterval ||
 		age >= min(restoreWindow, lifetime/2) || age >= interval(last) && logBytes >= last.bytes
 }

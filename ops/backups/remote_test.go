@@ -249,7 +249,7 @@ func TestRemoteAfterRestore(t *testing.T) {
 		otherLedger := entry{dir: "ledger-00", number: 99, at: time.Now().Add(-99 * day), lifetime: day}
 		unrelated := []string{otherLedger.state(), otherLedger.keyring(), crashed.state() + ".keep"}
 		put(t, c, append(unrelated, crashed.state(), crashed.keyring())...)
-		c.ledger.Restore = "0a1b"
+		c.ledger.Restore, c.ledger.Restored = "0a1b", time.Now()
 		r := c.run(t)
 		c.wantPairs(t, 7, 9)
 		for _, name := range unrelated {
@@ -258,6 +258,7 @@ func TestRemoteAfterRestore(t *testing.T) {
 			}
 		}
 
+		advance(time.Second)
 		c.seed(t, entry{number: 10, at: time.Now(), lifetime: 35 * day}) // the old cluster is back
 		advance(checkInterval)
 		wantError(t, r.Status().Err, "another cluster of this ledger")
@@ -273,6 +274,7 @@ func TestRemoteKeyringsExpire(t *testing.T) {
 		c.seed(t, entry{number: 2, at: now.Add(-8 * day), lifetime: 35 * day})
 		c.seed(t, entry{number: 3, at: now.Add(-7*day + expiryMargin + 2*time.Minute), lifetime: 7 * day})
 		c.seed(t, entry{number: 4, at: now.Add(99 * day), lifetime: 35 * day}) // by a wrong clock
+		c.ledger.Restore, c.ledger.Resumed = "0b", now
 		c.locked, c.stuck = true, true
 		r := c.run(t)
 		if got := r.Status().OverdueKeyrings; got != 2 {

@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"time"
-
-	"github.com/creto-systems/creto/internal/ctxtime"
 )
 
 const (
@@ -99,17 +97,14 @@ func (r *Remote) prune(ctx context.Context, all []entry, logs logRanges) error {
 		if err := r.cfg.Bucket.Delete(ctx, s.name()); err != nil {
 			return fmt.Errorf("delete old log objects: %w", err)
 		}
+		r.log.lister.forget(s)
 	}
 	return r.abortUploads(ctx, all[0].dir)
 }
 
 // abortUploads spares a log object that this node is uploading.
 func (r *Remote) abortUploads(ctx context.Context, dir string) error {
-	abort := func() error { return r.cfg.Bucket.AbortUploads(ctx, dir) }
-	if r.log == nil {
-		return abort()
-	}
-	return r.log.exclusively(ctx, abort)
+	return r.log.exclusively(ctx, func() error { return r.cfg.Bucket.AbortUploads(ctx, dir) })
 }
 
 // delete removes the marker first, so that no reader takes half of a backup.
@@ -124,69 +119,4 @@ func (r *Remote) delete(ctx context.Context, e entry) error {
 		}
 	}
 	return nil
-}
-
-// expireKeyrings deletes the ledger's keyrings and log objects by the erasure deadline, including other nodes', even if
-// no newer backup has succeeded. It runs apart from the schedule, so that a slow backup cannot
-// delay it.
-func (r *Remote) expireKeyrings(ctx context.Context) {
-	for ; ctx.Err() == nil; _ = ctxtime.Sleep(ctx, checkInterval) {
-		err := r.deleteExpired(ctx)
-		if err != nil && ctx.Err() == nil {
-			err = fmt.Errorf("delete expired keyrings: %w", err)
-			r.cfg.Logger.ErrorContext(ctx, "remote keyrings may outlive the erasure deadline", "err", err)
-		}
-		r.update(func(*RemoteStatus) { r.expiryErr = err })
-	}
-}
-
-func (r *Remote) deleteExpired(ctx context.Context) (failed error) {
-	ledger, err := r.cfg.Cluster.Ledger(ctx)
-	if err != nil {
-		return err
-	}
-	dir := ledgerDir(ledger.ID)
-	versions, err := r.cfg.Bucket.ListVersions(ctx, dir+keyringDir)
-	if err != nil {
-		return err
-	}
-	// Commands have record keys too. Their age counts from before the first command of an object.
-	type keys struct {
-		name     string
-		at       time.Time
-		lifetime time.Duration
-	}
-	var keyrings, commands []keys
-	for _, e := range catalog(dir, versions) {
-		keyrings = append(keyrings, keys{e.keyring(), e.at, e.lifetime})
-	}
-	for _, s := range logCatalog(dir, versions) {
-		commands = append(commands, keys{s.name(), s.start, s.lifetime})
-	}
-	slices.SortStableFunc(commands, func(a, b keys) int { return b.at.Compare(a.at) })
-	// An erasure keeps the deadline of the terms at its time, so keys live no longer than the
-	// shortest terms since they were written.
-	lifetime, overdue, now := ledger.KeyringLifetime, 0, expiryTime(r.cfg.Cluster)
-	for len(keyrings)+len(commands) > 0 {
-		var e keys
-		if len(commands) == 0 || len(keyrings) > 0 && keyrings[0].at.After(commands[0].at) {
-			e, keyrings = keyrings[0], keyrings[1:]
-		} else {
-			e, commands = commands[0], commands[1:]
-		}
-		lifetime = min(lifetime, e.lifetime)
-		// The age of an object that is dated in the future is unknown.
-		age := time.Since(e.at)
-		if now.Sub(e.at) < lifetime-expiryMargin && age > -expiryMargin {
-			continue
-		}
-		if err := r.cfg.Bucket.Delete(ctx, e.name); err != nil {
-			failed = err
-			if age > lifetime {
-				overdue++
-			}
-		}
-	}
-	r.update(func(st *RemoteStatus) { st.OverdueKeyrings = overdue })
-	return failed
 }

@@ -34,6 +34,9 @@ func (r *Remote) writeBase(ctx context.Context, e *entry, maxBytes int64) error 
 	}
 	defer base.Close()
 	e.index = base.Index
+	if err := r.createMarker(ctx, e.baseMarker(), e.at); err != nil {
+		return err
+	}
 	if _, err := r.store(ctx, e.keyring(), io.NopCloser(base.Keyring), 0); err != nil {
 		return err
 	}
@@ -42,9 +45,6 @@ func (r *Remote) writeBase(ctx context.Context, e *entry, maxBytes int64) error 
 	}
 	// The log must reach the base first, or a rollback to just before the base would go unnoticed.
 	return r.log.flush(ctx, func() (entry, error) {
-		if err := r.createMarker(ctx, e.baseMarker(), e.at); err != nil {
-			return *e, err
-		}
 		err := r.mark(ctx, e)
 		return *e, err
 	})

@@ -18,7 +18,7 @@ var ErrRolledBack = errors.New("the ledger was rolled back")
 // while the head does, because the Raft entry that shows it may be truncated.
 func (w *logWriter) checkRollback(snap *ledger.Snapshot) error {
 	if st := w.current(); w.head != nil && w.head.name() == st.evidence {
-		return st.rolledBack
+		return st.superseded
 	}
 	var rolledBack error
 	var evidence string
@@ -32,7 +32,7 @@ func (w *logWriter) checkRollback(snap *ledger.Snapshot) error {
 				ErrRolledBack, formatTime(time.Unix(0, w.head.Created)))
 		}
 	}
-	w.update(func(st *logStatus) { st.rolledBack, st.evidence = rolledBack, evidence })
+	w.update(func(st *logStatus) { st.superseded, st.evidence = rolledBack, evidence })
 	return rolledBack
 }
 
@@ -53,7 +53,8 @@ func (w *logWriter) includesHead(snap *ledger.Snapshot) (bool, error) {
 		return agrees, err
 	case command == head.Command && !agrees: // the history is the same, so no replay would get past the object
 		err := fmt.Errorf("%s is ignored, because node %s computed another state from the same commands", head.name(), head.Node)
-		w.unusable[head.name()], w.head = err, nil
+		w.unusable.set(head.logRange, err)
+		w.head = nil
 		return false, err
 	}
 	return command == head.Command, nil

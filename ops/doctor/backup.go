@@ -21,6 +21,9 @@ const (
 	fixBackupDir   = "make sure that `backup.dir` and `backup.keyring_dir` exist, have free space and are writable by the node (`ReadWritePaths` under systemd)"
 	fixOffHost     = "set `backups` to `s3://BUCKET/PREFIX` or to a directory on shared storage, in creto.yaml or in every node.yaml"
 	fixRolledBack  = "stop the nodes, and restore the newest backup, as with `creto setup FILE --restore newest`; the runbook also says how to keep this state"
+	fixReplaced    = "stop these nodes, and send their clients to the restored cluster; the runbook also says how to keep this one instead"
+	fixCold        = "remove the bucket's lifecycle rule for the `backups` URL; then copy the objects to a class such as STANDARD, or delete those from before the newest base"
+	fixOtherWriter = "stop the old nodes; this cluster lacks what they have recorded since the restore"
 	fixRemoteError = "fix the cause in the message, or correct `backups`; the leader keeps retrying"
 )
 
@@ -102,8 +105,15 @@ func (r *Report) checkRemoteBackup(n Node) {
 			newest = "a restore would lose the last " + span(max(0, r.Now.Sub(time.Unix(0, b.GetLastNs()))+n.ClockOffset))
 		}
 	}
+	reports := func(err error) bool { return strings.HasPrefix(b.GetError(), err.Error()) }
 	switch url := b.GetUrl(); {
-	case strings.HasPrefix(b.GetError(), backups.ErrRolledBack.Error()):
+	case reports(backups.ErrReplaced):
+		r.check("backup", "backup-old", Node{}).about("replaced").fail(fixReplaced, "%s: %s; agents are refused, and no backup is written", url, b.GetError())
+	case reports(backups.ErrCold):
+		c.fail(fixCold, "%s: %s", url, b.GetError())
+	case reports(backups.ErrOtherWriter) && !overdue && b.GetLastNs() != 0:
+		c.about("writer").failing().warn(fixOtherWriter, "%s: %s; %s", url, newest, b.GetError())
+	case reports(backups.ErrRolledBack):
 		r.check("backup", "restore", Node{}).about("rollback").fail(fixRolledBack, "%s: %s; agents are refused, and no backup is written", url, b.GetError())
 	case b.GetError() != "" && (overdue || b.GetLastNs() == 0):
 		c.fail(fixRemoteError, "%s: %s; the last attempt failed: %s", url, newest, b.GetError())
@@ -176,7 +186,7 @@ func (r *Report) checkBackup(n Node) {
 	}
 	c = r.check("keyring", "backup", n)
 	if !b.GetKeyring() && n.Status.GetRemoteBackup() == nil {
-		c.warn("set `backup.keyring_dir` in node.yaml and restart the node", "is not backed up, so a restore would lose names and other addenda")
+		c.fail("set `backup.keyring_dir` in node.yaml and restart the node", "is backed up only to the data directory, so losing that disk loses names and other addenda")
 	}
 	if overdue := b.GetOverdueKeyrings(); overdue > 0 {
 		c.fail("delete the keyrings that are older than the backup days of `creto retention show`",

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/creto-systems/creto/ops/backups"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
@@ -37,6 +38,14 @@ func TestRemoteBackups(t *testing.T) {
 		{"continuous and behind", func(_ []Node, b *remote) { b.EveryNs, b.LastNs = int64(time.Minute), in(-5*time.Minute) },
 			"failure s3://b: a restore would lose the last 5 minutes, but an upload is due every 1m0s"},
 		{"rolled back", func(_ []Node, b *remote) { b.Error = "the ledger was rolled back: why" }, "failure s3://b: the ledger was rolled back: why; agents are refused"},
+		{"replaced", func(_ []Node, b *remote) { b.Error = backups.ErrReplaced.Error() }, "failure s3://b: a restore has replaced this cluster; agents are refused"},
+		{"other writer", func(_ []Node, b *remote) { b.Error = backups.ErrOtherWriter.Error() }, "warning s3://b: the newest backup is 60 minutes old; another cluster"},
+		{"cold", func(_ []Node, b *remote) { b.Error = backups.ErrCold.Error() }, "failure s3://b: a restore cannot read"},
+		{"default keyring_dir", func(n []Node, _ *remote) {
+			without(n)
+			n[1].Status.Backup.OnDataDisk, n[1].Status.Backup.Keyring = false, false
+		},
+			"failure is backed up only to the data directory"},
 		{"damaged log object", func(_ []Node, b *remote) { b.DamagedLogs = []string{"a.creto-log"} }, "warning damaged log objects: 1, such as a.creto-log"},
 		{"overdue keyring", func(_ []Node, b *remote) { b.OverdueKeyrings = 1 }, "failure keyrings at s3://b"},
 		{"leader is down", func(n []Node, _ *remote) { n[0].Status = nil }, "warning remote backups were not checked"},

@@ -26,6 +26,7 @@ import (
 	"github.com/creto-systems/creto/internal/outproxy"
 	"github.com/creto-systems/creto/internal/pemfile"
 	"github.com/creto-systems/creto/nhi/spiffe"
+	"github.com/creto-systems/creto/ops/backupwait"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
@@ -75,6 +76,10 @@ type Options struct {
 	// SkipScaleCheck is for programs that convert every amount with its meter's definition themselves.
 	SkipScaleCheck bool
 
+	// OnBackupPending is called, possibly concurrently, when a change is in force but the cluster's
+	// bucket did not store it within seconds. A restore could lose that change. The call succeeds.
+	OnBackupPending func()
+
 	// Window fixes the flow control window, in bytes. By default gRPC sizes it with pings, which
 	// suits downloads but doubles the packets of small calls.
 	Window int32
@@ -83,12 +88,13 @@ type Options struct {
 // Client is a connection to a cluster. It is a grpc.ClientConnInterface, so the generated clients work over it, with
 // failover and retries: cretov1.NewMeterServiceClient(client). It is safe for concurrent use.
 type Client struct {
-	conns    []nodeConn
-	current  atomic.Uint32
-	creds    *Credentials
-	attempts int
-	timeout  time.Duration
-	scales   *scales
+	conns           []nodeConn
+	current         atomic.Uint32
+	creds           *Credentials
+	attempts        int
+	timeout         time.Duration
+	scales          *scales
+	onBackupPending func() // may be nil
 	// recalls has connections of its own for the streams of recalls. They never end, and a connection carries only so many calls at a time.
 	recalls *Client
 
@@ -168,7 +174,7 @@ var reconnect = grpc.ConnectParams{
 }
 
 func newClient(o *Options) *Client {
-	c := &Client{creds: o.Credentials, attempts: o.Attempts, timeout: o.AttemptTimeout, scales: newScales(o)}
+	c := &Client{creds: o.Credentials, attempts: o.Attempts, timeout: o.AttemptTimeout, scales: newScales(o), onBackupPending: o.OnBackupPending}
 	switch token := o.Token; {
 	case c.creds != nil:
 	case o.TokenSource != nil:
@@ -377,11 +383,18 @@ func (c *Client) invoke(ctx context.Context, method string, args, reply any, opt
 	if once[method] {
 		attempts = 1
 	}
+	var trailer metadata.MD
+	if c.onBackupPending != nil {
+		opts = append([]grpc.CallOption{grpc.Trailer(&trailer)}, opts...)
+	}
 	var why error // what the attempts so far say best
 	for n := 1; ; n++ {
 		i, conn := c.pick()
 		err := c.attempt(ctx, conn, method, args, reply, opts)
 		if err == nil {
+			if backupwait.IsPending(trailer) {
+				c.onBackupPending()
+			}
 			return nil
 		}
 		if telling(err) >= telling(why) {

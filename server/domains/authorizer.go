@@ -35,7 +35,7 @@ const (
 // rollbackPolicy is the policy that a denial names after a rollback.
 const rollbackPolicy = "ledger-rolled-back"
 
-var errRolledBack = errors.New("the ledger was rolled back, so agents are refused; an admin finds the next step with `creto doctor`")
+var errRolledBack = errors.New("the ledger was rolled back or replaced by a restore, so agents are refused; an admin finds the next step with `creto doctor`")
 
 // actionEvaluator evaluates policy for the action that an approval request or a claim names.
 type actionEvaluator func(v ledger.View, ev *nhi.Event, chain *registry.Chain, e oversight.Evaluator) (d authz.Decision, findings string, err error)

@@ -12,10 +12,12 @@ import (
 	"github.com/grpc-ecosystem/grpc-gateway/v2/runtime"
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/encoding/protojson"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/creto-systems/creto/internal/membudget"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
+	"github.com/creto-systems/creto/ops/backupwait"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
@@ -83,6 +85,7 @@ func New(ctx context.Context, cfg Config) (http.Handler, error) {
 			return name, slices.Contains(cfg.Headers, strings.ToLower(name))
 		}),
 		runtime.WithOutgoingHeaderMatcher(func(string) (string, bool) { return "", false }),
+		runtime.WithForwardResponseOption(reportPendingBackup),
 		runtime.WithErrorHandler(func(_ context.Context, _ *runtime.ServeMux, _ runtime.Marshaler, w http.ResponseWriter, r *http.Request, err error) {
 			p := problemOf(err)
 			p.Erasable = p.Status == http.StatusBadRequest && r.Method == http.MethodPost && strings.HasSuffix(r.URL.Path, "/approvals")
@@ -114,6 +117,14 @@ func New(ctx context.Context, cfg Config) (http.Handler, error) {
 	})
 	h.routeReads()
 	return h, nil
+}
+
+// reportPendingBackup turns the trailer of a change that has no backup yet into a header.
+func reportPendingBackup(ctx context.Context, w http.ResponseWriter, _ proto.Message) error {
+	if md, _ := runtime.ServerMetadataFromContext(ctx); backupwait.IsPending(md.TrailerMD) {
+		w.Header().Set(backupwait.Header, backupwait.Pending)
+	}
+	return nil
 }
 
 // routeReads registers the OpenMeter and Lago routes that only read, with their query parameters.

@@ -33,7 +33,7 @@ func runBackups(ctx context.Context, p *process, b bucket.Bucket) {
 	defer wg.Wait()
 	wg.Go(func() { _ = r.Run(ctx) })
 	for sleep(ctx, 100*time.Millisecond) == nil {
-		if err := r.RolledBack(); err != nil {
+		if err := r.Superseded(); err != nil {
 			p.m.w.found("backup", p.m.name, "false alarm: %v", err)
 			return
 		}
@@ -155,6 +155,14 @@ func (b *faultyBucket) Upload(ctx context.Context, name string, r io.Reader) err
 
 func (b *faultyBucket) Delete(ctx context.Context, name string) error {
 	return b.call(ctx, func(ctx context.Context) error { return b.Bucket.Delete(ctx, name) })
+}
+
+func (b *faultyBucket) ListAfter(ctx context.Context, dir, after string) (objects []bucket.Object, err error) {
+	err = b.call(ctx, func(ctx context.Context) (err error) {
+		objects, err = b.Bucket.ListAfter(ctx, dir, after)
+		return err
+	})
+	return objects, err
 }
 
 func (b *faultyBucket) List(ctx context.Context, dir string) (objects []bucket.Object, err error) {

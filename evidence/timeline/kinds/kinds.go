@@ -30,6 +30,8 @@ type Kind struct {
 	Key    []string
 	Flags  Flags
 
+	Backup Backup // see [AwaitsBackup]
+
 	// Lost and Repeat tell the operator of a restore what an event did, and how to do that again. Set
 	// them if the kind can take access away or restrict something, unless that effect has a leaf of its
 	// own. Phrases that depend on the event are in package lostevents.
