@@ -1,10 +1,12 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"slices"
 	"strings"
 	"time"
@@ -55,8 +57,11 @@ func (s *Server) openBackups() (err error) {
 			return err == nil && free < reserve+max(reserve, backupHeadroom)
 		},
 	}
-	if c.KeyringDir != "" {
-		cfg.KeyringDir = s.cfg.Path(c.KeyringDir)
+	cfg.KeyringDir = s.cfg.Path(cmp.Or(c.KeyringDir, datadir.KeyringDir))
+	if c.KeyringDir == "" { // a state file without a keyring would restore no addenda
+		if err := os.MkdirAll(cfg.KeyringDir, 0o700); err != nil {
+			return fmt.Errorf("create the default backup.keyring_dir: %w", err)
+		}
 	}
 	s.disk.backups = backups.New(cfg)
 	return nil

@@ -114,7 +114,7 @@ func (s *Setup) run(ctx context.Context) error {
 	}
 	if laterRun || s.Rotate || s.Finalize {
 		err = s.openRecovery()
-	} else {
+	} else if err = s.File.RequireBackups(); err == nil {
 		err = staging{s.cluster}.found(ctx)
 	}
 	if err != nil {

@@ -38,6 +38,7 @@ func NewSetupCmd(env *cmdenv.Env) *cobra.Command {
   tls: {cert_file: tls.crt, key_file: tls.key}
   sign_in: {issuer: "https://login.example.org", client_id: creto, client_secret_file: oidc.secret}
   admins: [ada]
+  backups: s3://example-backups/creto?region=eu-west-1
   prices: prices.json
   providers:
     - {name: anthropic, url: "https://api.anthropic.com/v1", key_file: anthropic.key}

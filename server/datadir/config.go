@@ -126,13 +126,11 @@ type Config struct {
 	Disk DiskConfig `yaml:"disk,omitempty"`
 	// Scheduled backups. The node verifies each backup before it deletes an older one.
 	Backup BackupConfig `yaml:"backup,omitempty"`
-	// Where the leader writes backups, hourly without `continuous_backups`: `s3://BUCKET/PREFIX` without
-	// Object Lock, or `file:///DIR` for an existing directory on storage that all nodes share. S3 is
-	// configured as for `archive`. Use the same URL on every node. Independent of `backup`.
+	// Where the leader writes continuous backups: `s3://BUCKET/PREFIX` without Object Lock, or
+	// `file:///DIR` for an existing directory on storage that all nodes share. S3 is configured as for
+	// `archive`. Use the same URL on every node. Independent of `backup`.
 	Backups string `yaml:"backups,omitempty"`
-	// Upload the committed commands to `backups` every minute, and a full backup only when they have
-	// grown as large, or weekly. Use the same value on every node.
-	// If it is omitted, the node keeps its last value, which is false at first.
+	// Ignored. `backups` are always continuous.
 	ContinuousBackups *bool `yaml:"continuous_backups,omitempty"`
 	// Where the cluster archives sealed history: `s3://BUCKET/PREFIX`, or `file:///DIR` on storage
 	// that all nodes share. S3 uses the standard AWS variables, profiles and roles; add
@@ -502,7 +500,8 @@ type BackupConfig struct {
 	// are disabled.
 	Dir string `yaml:"dir,omitempty"`
 	// Another existing directory for the keyrings, which are deleted by the `--backup-days`
-	// retention setting at the latest. Without it, a restore loses all addenda.
+	// retention setting at the latest. Without it, the node keeps them in `backups/keyrings` in the
+	// data directory, and `creto doctor` fails unless `backups` is set.
 	KeyringDir string `yaml:"keyring_dir,omitempty"`
 	// Interval between backups. At least 1s. Default: `24h`.
 	Every time.Duration `yaml:"every,omitempty"`

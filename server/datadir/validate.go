@@ -167,9 +167,6 @@ func (c *Config) Validate() error {
 	if err := CheckBackups(c.Backups); err != nil {
 		bad("backups: %w", err)
 	}
-	if c.ContinuousBackups != nil && *c.ContinuousBackups && c.Backups == "" {
-		bad("continuous_backups needs backups")
-	}
 	if err := CheckArchive(c.Archive); err != nil {
 		bad("archive: %w", err)
 	}

@@ -27,7 +27,7 @@ type Fingerprint struct {
 }
 
 // nodeKeys are the description's keys whose values go to the nodes, besides node.
-var nodeKeys = []string{"url", "tls", "sign_in", "other_tenants", "providers", "mcp_servers", "admission", "label_repositories", "archive", "backups", "continuous_backups", "keep_local", "keep_signatures"}
+var nodeKeys = []string{"url", "tls", "sign_in", "other_tenants", "providers", "mcp_servers", "admission", "label_repositories", "archive", "backups", "keep_local", "keep_signatures"}
 
 func shortSum(sum string) string { return sum[:min(16, len(sum))] }
 

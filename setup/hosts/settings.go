@@ -159,11 +159,8 @@ func nodeConfig(f *spec.File, r *recovery.Data, i int, include spec.Include) dat
 	}
 	c.Archive, c.KeepLocal, c.Backups = f.Archive, f.KeepLocal, f.Backups
 	c.KeepSignatures = f.KeepSignatures
-	if f.Backups != "" && (f.ContinuousBackups != nil || r.ContinuousBackups) { // release 0.7 does not know the key
-		c.ContinuousBackups = cmp.Or(f.ContinuousBackups, new(true))
-	}
 	// Each local backup is one more copy of the store on the data disk.
-	if f.Backups == "" || c.Backup != (datadir.BackupConfig{}) || !r.OnlyRemoteBackups {
+	if f.Backups == "" || c.Backup != (datadir.BackupConfig{}) {
 		c.Backup.Dir, c.Backup.KeyringDir = cmp.Or(c.Backup.Dir, datadir.BackupDir), cmp.Or(c.Backup.KeyringDir, datadir.KeyringDir)
 	}
 	if f.TLS != nil {
@@ -229,7 +226,7 @@ func (s Settings) Write(dir string) error {
 func checkStricterDefaults(f *spec.File, r *recovery.Data) error {
 	statesGrace := f.SignIn == nil || f.SignIn.OutageGrace != nil || len(f.Node.Console.OIDC) > 0 && f.Node.Console.OIDC[0].OutageGrace != 0
 	return errors.Join(
-		f.Require(r.OnlyRemoteBackups || statesGrace, "sign_in",
+		f.Require(r.OutageGrace || statesGrace, "sign_in",
 			"add `outage_grace: 8h` to let logins outlast an outage of the provider, as in a new cluster, or `outage_grace: 0s` to end them as so far"),
 		f.Require(r.NewDefaults || f.Node.APIMinTLS != "", "node",
 			"add `api_min_tls: \"1.2\"` to accept TLS 1.2, as a new cluster does, or `api_min_tls: \"1.3\"` to refuse it as so far"))

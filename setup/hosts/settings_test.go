@@ -202,53 +202,24 @@ node: {api_min_tls: "1.2"}`))
 func TestLocalBackupsByDefault(t *testing.T) {
 	const remote = "backups: s3://b?region=r\n"
 	for _, c := range []struct {
-		lines    string
-		released bool
-		keep     int
+		lines string
+		keep  int
 	}{
-		{remote, false, 0},
-		{remote, true, 1},
-		{"", false, 7},
-		{"", true, 7},
-		{remote + "node: {backup: {every: 12h}}\n", false, 7},
-		{remote + "node: {backup: {dir: /mnt/backups}}\n", true, 7},
-		{remote + "node: {backup: {keep: 3}}\n", true, 3},
+		{remote, 0},
+		{"", 7},
+		{"backups: none\n", 7},
+		{remote + "node: {backup: {every: 12h}}\n", 7},
+		{remote + "node: {backup: {dir: /mnt/backups}}\n", 7},
+		{remote + "node: {backup: {keep: 3}}\n", 3},
 	} {
 		f := orPanic(load(t, c.lines+`providers: [{name: p, url: "https://models.example.org/v1"}]`))
 		keys, dir := orPanic(recovery.NewData(rand.Reader)), t.TempDir()
-		keys.OnlyRemoteBackups = !c.released
 		orPanic(0, orPanic(settingsOf(f, keys, 0)).Write(dir))
 		cfg := orPanic(datadir.LoadConfig(filepath.Join(dir, datadir.ConfigFile)))
 		cfg.EnsureDefaults()
 		if b := cfg.Backup; b.Keep != c.keep || (b.Dir == "") != (c.keep == 0) || (b.KeyringDir == "") != (c.keep == 0) {
-			t.Errorf("%q, released %t: got %+v, want to keep %d", c.lines, c.released, b, c.keep)
+			t.Errorf("%q: got %+v, want to keep %d", c.lines, b, c.keep)
 		}
-	}
-}
-
-func TestContinuousBackupsByDefault(t *testing.T) {
-	const remote = "backups: s3://b?region=r\n"
-	for _, c := range []struct {
-		lines    string
-		released bool
-		want     string // the value in node.yaml
-	}{
-		{remote, false, "true"},
-		{remote, true, ""},
-		{remote + "continuous_backups: true\n", true, "true"},
-		{remote + "continuous_backups: false\n", false, "false"},
-		{"", false, ""},
-	} {
-		f := orPanic(load(t, c.lines+`providers: [{name: p, url: "https://models.example.org/v1"}]`))
-		keys := orPanic(recovery.NewData(rand.Reader))
-		keys.ContinuousBackups = !c.released
-		_, rest, _ := strings.Cut(string(orPanic(settingsOf(f, keys, 0))[datadir.ConfigFile]), "continuous_backups: ")
-		if got, _, _ := strings.Cut(rest, "\n"); got != c.want {
-			t.Errorf("%q, released %t: got %q, want %q", c.lines, c.released, got, c.want)
-		}
-	}
-	if _, err := load(t, "continuous_backups: true\n"); err == nil || !strings.Contains(err.Error(), "it needs `backups`") {
-		t.Errorf("got %v, want the missing key", err)
 	}
 }
 

@@ -40,11 +40,8 @@ type Data struct {
 	RestoredAfterRelease8 bool `json:"restored_after_release_8,omitempty"`
 	// NewDefaults is set if the cluster was created after release 0.5, and so has accepted TLS 1.2 by default.
 	NewDefaults bool `json:"new_defaults,omitempty"`
-	// OnlyRemoteBackups is set if the cluster was created after release 0.6, so that `backups` replaces the
-	// local backups. Its JSON name is that of an earlier meaning.
-	OnlyRemoteBackups bool `json:"outage_grace,omitempty"`
-	// ContinuousBackups is set if the cluster was created after release 0.7, so that continuous_backups is on by default.
-	ContinuousBackups bool `json:"continuous_backups,omitempty"`
+	// OutageGrace is set if the cluster was created after release 0.6, and so has let logins outlast an outage by default.
+	OutageGrace bool `json:"outage_grace,omitempty"`
 	// OldTrusts are the trust files of the clusters that restores have replaced, oldest first. They verify
 	// what those clusters have archived.
 	OldTrusts []string `json:"old_trusts,omitempty"`
@@ -102,7 +99,7 @@ func NewData(random io.Reader) (*Data, error) {
 	authority, err2 := newKey(random, "authority", tenant)
 	gateway, err3 := newKey(random, "service", tenant)
 	return &Data{
-		Version: firstVersion, Tenant: tenant, Authority: authority, Gateway: gateway, NewDefaults: true, OnlyRemoteBackups: true, ContinuousBackups: true,
+		Version: firstVersion, Tenant: tenant, Authority: authority, Gateway: gateway, NewDefaults: true, OutageGrace: true,
 	}, errors.Join(err1, err2, err3)
 }
 

@@ -8,6 +8,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 	"unicode"
@@ -59,8 +60,6 @@ type File struct {
 
 	KeepSignatures time.Duration `yaml:"keep_signatures"`
 
-	ContinuousBackups *bool `yaml:"continuous_backups"` // nil: on if the cluster is newer than release 0.7
-
 	LabelRepositories bool `yaml:"label_repositories"`
 
 	// OtherTenants has the identity providers of tenants that setup does not manage.
@@ -69,9 +68,10 @@ type File struct {
 	Path     string   `yaml:"-"` // of the file itself
 	Warnings []string `yaml:"-"`
 
-	text  []byte
-	doc   *yamlfile.Document
-	files map[string]string // the paths that the description names, by key
+	text            []byte
+	doc             *yamlfile.Document
+	declinesBackups bool              // the file has `backups: none`, and Backups is empty
+	files           map[string]string // the paths that the description names, by key
 }
 
 // TLS is the certificate for the URL.
@@ -295,14 +295,30 @@ func (f *File) validateArchive() error {
 	return cmp.Or(f.Require(err == nil, "keep_local", "%v", err), f.Require(signaturesErr == nil, "keep_signatures", "%v", signaturesErr))
 }
 
+// noBackups is the value of backups for a cluster that keeps its backups on its hosts.
+const noBackups = "none"
+
 func (f *File) validateBackups() error {
+	if f.declinesBackups = f.Backups == noBackups; f.declinesBackups {
+		f.Backups = ""
+	}
 	if err := datadir.CheckBackups(f.Backups); err != nil {
 		return fmt.Errorf("%s: %w", f.Path, f.doc.ErrorAtSecret("backups", err.Error()))
 	}
 	if u, _ := url.Parse(f.Backups); u.Scheme == "s3" && !u.Query().Has("region") && !u.Query().Has("endpoint") { // it is valid
 		f.warnAt("backups", "the nodes write no backup unless their service has AWS_REGION; add ?region=REGION to the URL")
 	}
-	return f.Require(f.Backups != "" || f.ContinuousBackups == nil || !*f.ContinuousBackups, "continuous_backups", "it needs `backups`; add that key")
+	return nil
+}
+
+// RequireBackups refuses the file of a new cluster on other machines if it says nothing about backups.
+func (f *File) RequireBackups() error {
+	isTrial := !slices.ContainsFunc(f.Nodes(), func(n datadir.InitNode) bool { return !OnThisMachine(n) })
+	if f.Backups != "" || f.declinesBackups || isTrial {
+		return nil
+	}
+	return fmt.Errorf("%s: `backups` is missing, so losing the hosts would lose the ledger; "+
+		"add `backups: s3://BUCKET/PREFIX?region=REGION`, or `backups: %s` to accept that", f.Path, noBackups)
 }
 
 func (f *File) validateDrain() error {
@@ -326,7 +342,7 @@ func (f *File) validateNode() error {
 		f.Require(n.Archive == "" && n.KeepLocal == 0, "node", "move archive and keep_local to the top level of the file"),
 		f.Require(n.KeepSignatures == 0, "node", "move keep_signatures to the top level of the file"),
 		f.Require(n.Backups == "", "node.backups", "move it to the top level of the file"),
-		f.Require(n.ContinuousBackups == nil, "node.continuous_backups", "move it to the top level of the file"),
+		f.Require(n.ContinuousBackups == nil, "node.continuous_backups", "backups are always continuous; remove it"),
 		f.Require(n.SPIFFE == datadir.SPIFFEConfig{}, "node.spiffe", "setup uses the cluster's own CA; use `creto init` with a Workload API"),
 	)
 }

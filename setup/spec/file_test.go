@@ -40,6 +40,26 @@ mail: {smtp: relay, from: creto@example.org}
 	}
 }
 
+func TestRequireBackups(t *testing.T) {
+	for _, c := range []struct {
+		host, backups string
+		refused       bool
+	}{
+		{"10.0.0.1", "", true},
+		{"10.0.0.1", "none", false},
+		{"10.0.0.1", "s3://b?region=r", false},
+		{"127.0.0.1", "", false},
+	} {
+		f := &File{Hosts: []string{c.host}, Backups: c.backups}
+		if err := f.validateBackups(); err != nil || f.Backups == noBackups {
+			t.Fatalf("%+v: got %v and the URL %q", c, err, f.Backups)
+		}
+		if err := f.RequireBackups(); (err != nil) != c.refused {
+			t.Errorf("%+v: got %v", c, err)
+		}
+	}
+}
+
 func TestAPIAddress(t *testing.T) {
 	for _, c := range []struct {
 		file File

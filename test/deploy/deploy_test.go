@@ -52,7 +52,7 @@ func TestDeployWithRPM(t *testing.T) {
 }
 
 // withoutBucket removes the guide's bucket, which TestRecoveryRunbooks has.
-const withoutBucket = "sed -i /^backups:/d creto.yaml\n"
+const withoutBucket = "sed -i 's/^backups:.*/backups: none/' creto.yaml\n"
 
 // TestRecoveryRunbooks runs the guide with backups and an archive in SeaweedFS. It then follows the
 // runbooks to replace two hosts, to test a restore, and to come back after every host is lost.
