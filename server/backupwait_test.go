@@ -156,9 +156,8 @@ func TestSCIMWaitsForItsBackup(t *testing.T) {
 func TestConsoleSaysThatABackupIsPending(t *testing.T) {
 	lane.Integration(t)
 	dir := newBackupDir(t)
-	s := newSCIMTestWith(t, func(cfg *datadir.Config) { cfg.Backups = dir.url() })
-	eventually(t, "certified time", func() bool { return s.timeStatus(0).GetQuality() == "GOOD" })
-	must(cretov1.NewRemoteBackupServiceClient(s.dial(0, "", true)).WriteRemoteBackup(t.Context(), &cretov1.WriteRemoteBackupRequest{}))
+	s := newSignInTest(t, 3, nil, func(cfg *datadir.Config) { cfg.Backups = dir.url() })
+	must(cretov1.NewRemoteBackupServiceClient(s.dial(s.Leader(), "", true)).WriteRemoteBackup(t.Context(), &cretov1.WriteRemoteBackupRequest{}))
 	_, invitation := s.invite("ada", time.Hour)
 	b, passkey, add := s.browser(), newAuthenticator(webauthn.ES256), s.account+"/passkeys"
 	warns := func() bool { return strings.Contains(b.want(200, s.account, nil), "has no backup yet") }

@@ -34,13 +34,16 @@ type signInTest struct {
 	account   string // path of the account page
 }
 
-func newSignInTest(t *testing.T, nodes int, provider *datadir.OIDCConfig) *signInTest {
+func newSignInTest(t *testing.T, nodes int, provider *datadir.OIDCConfig, edits ...func(*datadir.Config)) *signInTest {
 	c := startDev(t, DevConfig{Nodes: nodes, production: true, edit: func(_ int, c *datadir.Config, o *Options) {
 		c.Console.URL = "https://" + consoleHost
 		c.Channels.AllowNetworks = []string{"127.0.0.1/32"} // for the test's mail server
 		if provider != nil {
 			provider.Tenant = o.dev.Tenant
 			c.Console.OIDC = []datadir.OIDCConfig{*provider}
+		}
+		for _, edit := range edits {
+			edit(c)
 		}
 	}})
 	s := &signInTest{cluster: c, account: "t/" + c.Tenant.String() + "/account"}

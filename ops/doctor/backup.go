@@ -21,9 +21,9 @@ const (
 	fixBackupDir   = "make sure that `backup.dir` and `backup.keyring_dir` exist, have free space and are writable by the node (`ReadWritePaths` under systemd)"
 	fixOffHost     = "set `backups` to `s3://BUCKET/PREFIX` or to a directory on shared storage, in creto.yaml or in every node.yaml"
 	fixRolledBack  = "stop the nodes, and restore the newest backup, as with `creto setup FILE --restore newest`; the runbook also says how to keep this state"
-	fixReplaced    = "stop these nodes, and send their clients to the restored cluster; the runbook also says how to keep this one instead"
+	fixReplaced    = "stop these nodes (`systemctl stop creto`), and send their clients to the restored cluster; the runbook also says how to keep this one instead"
 	fixCold        = "remove the bucket's lifecycle rule for the `backups` URL; then copy the objects to a class such as STANDARD, or delete those from before the newest base"
-	fixOtherWriter = "stop the old nodes; this cluster lacks what they have recorded since the restore"
+	fixOtherWriter = "stop the old nodes (`systemctl stop creto`); this cluster lacks what they have recorded since the restore"
 	fixRemoteError = "fix the cause in the message, or correct `backups`; the leader keeps retrying"
 )
 
