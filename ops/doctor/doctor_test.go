@@ -132,7 +132,7 @@ func TestCheckCluster(t *testing.T) {
 		{"one failed backup", func(n nodes) { n[0].Status.Backup.Error = "full" }, "warning backup a"},
 		{"backups never worked", func(n nodes) { n[0].Status.Backup.Error, n[0].Status.Backup.LastNs = "full", 0 }, "failure backup a"},
 		{"old backup", func(n nodes) { n[0].Status.Backup.LastNs = in(-37 * time.Hour) }, "failure backup a"},
-		{"no keyring", func(n nodes) { n[0].Status.Backup.Keyring = false }, "warning keyring a"},
+		{"no keyring", func(n nodes) { n[0].Status.Backup.Keyring = false }, "failure keyring a"},
 		{"overdue keyring", func(n nodes) { n[0].Status.Backup.OverdueKeyrings = 1 }, "failure keyring a"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
