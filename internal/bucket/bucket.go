@@ -40,8 +40,8 @@ type Bucket interface {
 	// List returns the objects whose names start with a directory and a slash, in the order of
 	// their names. The directory "" lists all. A missing bucket is an error, not an empty list.
 	List(ctx context.Context, dir string) ([]Object, error)
-	// ListAfter is List for the names that sort after a string.
-	ListAfter(ctx context.Context, dir, after string) ([]Object, error)
+	// ListBetween is List for the few names that sort between two strings. An empty one is no limit.
+	ListBetween(ctx context.Context, dir, after, before string) ([]Object, error)
 	// ListVersions returns an entry for each stored version below a directory, in no order. Unlike
 	// List, it includes objects that a delete marker hides.
 	ListVersions(ctx context.Context, dir string) ([]Object, error)
@@ -70,6 +70,13 @@ type Object struct {
 	Cold bool // its storage class needs a restore before a read; ListVersions does not set it
 }
 
+// nameRange has the names between two strings. An empty one is no limit.
+type nameRange struct{ after, before string }
+
+func (r nameRange) has(name string) bool { return name > r.after && !r.endsBefore(name) }
+
+func (r nameRange) endsBefore(name string) bool { return r.before != "" && name >= r.before }
+
 // store is one kind of bucket. It gets valid names, and its errors give only the cause.
 type store interface {
 	create(ctx context.Context, name string, data []byte, lockFrom time.Time) error
@@ -80,8 +87,8 @@ type store interface {
 	// download is open without a limit on the total time.
 	download(ctx context.Context, name string) (io.ReadCloser, error)
 	// list returns the objects below a prefix, which is empty or ends with a slash. It can omit names
-	// up to after. A page is what one call can read; next is "" after the last one.
-	list(ctx context.Context, prefix, after, page string) (objects []Object, next string, err error)
+	// outside the range. A page is what one call can read; next is "" after the last one.
+	list(ctx context.Context, prefix string, names nameRange, page string) (objects []Object, next string, err error)
 	// listVersions returns errors.ErrUnsupported if the store has no versions.
 	listVersions(ctx context.Context, prefix string) ([]Object, error)
 	delete(ctx context.Context, name string) error
@@ -148,10 +155,10 @@ func (b *bucket) Get(ctx context.Context, name string, maxBytes int64) (data []b
 }
 
 func (b *bucket) List(ctx context.Context, dir string) ([]Object, error) {
-	return b.ListAfter(ctx, dir, "")
+	return b.ListBetween(ctx, dir, "", "")
 }
 
-func (b *bucket) ListAfter(ctx context.Context, dir, after string) ([]Object, error) {
+func (b *bucket) ListBetween(ctx context.Context, dir, after, before string) ([]Object, error) {
 	prefix := ""
 	if dir != "" {
 		if prefix = dir + "/"; !validName.MatchString(dir) {
@@ -159,9 +166,10 @@ func (b *bucket) ListAfter(ctx context.Context, dir, after string) ([]Object, er
 		}
 	}
 	var all []Object
+	names := nameRange{after, before}
 	for page, more := "", true; more; more = page != "" {
 		err := b.call(ctx, "list /"+prefix, func(ctx context.Context) error {
-			objects, next, err := b.store.list(ctx, prefix, after, page)
+			objects, next, err := b.store.list(ctx, prefix, names, page)
 			all, page = append(all, objects...), next
 			return err
 		})
@@ -169,7 +177,7 @@ func (b *bucket) ListAfter(ctx context.Context, dir, after string) ([]Object, er
 			return nil, err
 		}
 	}
-	all = slices.DeleteFunc(all, func(o Object) bool { return o.Name <= after || !validName.MatchString(o.Name) })
+	all = slices.DeleteFunc(all, func(o Object) bool { return !names.has(o.Name) || !validName.MatchString(o.Name) })
 	slices.SortFunc(all, func(a, b Object) int { return strings.Compare(a.Name, b.Name) })
 	return all, nil
 }

@@ -142,13 +142,13 @@ func (d dirStore) listVersions(context.Context, string) ([]Object, error) {
 	return nil, errors.ErrUnsupported
 }
 
-func (d dirStore) list(_ context.Context, prefix, after, _ string) (objects []Object, _ string, err error) {
+func (d dirStore) list(_ context.Context, prefix string, names nameRange, _ string) (objects []Object, _ string, err error) {
 	root := cmp.Or(strings.TrimSuffix(prefix, "/"), ".")
 	err = fs.WalkDir(os.DirFS(string(d)), root, func(name string, e fs.DirEntry, err error) error {
 		if errors.Is(err, fs.ErrPermission) && name == "lost+found" { // the directory is a mount point
 			return fs.SkipDir
 		}
-		if err != nil || !e.Type().IsRegular() || name <= after {
+		if err != nil || !e.Type().IsRegular() || !names.has(name) {
 			return err
 		}
 		info, err := e.Info()

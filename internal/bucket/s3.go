@@ -26,6 +26,9 @@ const (
 	aclHeader    = "X-Amz-Acl"
 )
 
+// shortPage is the size of a page of a listing that ends at a name.
+const shortPage = 50
+
 // s3Store keeps objects in Amazon S3 or a compatible store.
 type s3Store struct {
 	bucket, prefix   string // prefix is empty or ends with a slash
@@ -129,7 +132,7 @@ func (s *s3Store) explainRead(err error) error {
 	return s.explain(err, "s3:GetObject and s3:ListBucket (with KMS, also kms:Decrypt)")
 }
 
-func (s *s3Store) list(ctx context.Context, prefix, after, page string) (objects []Object, next string, err error) {
+func (s *s3Store) list(ctx context.Context, prefix string, names nameRange, page string) (objects []Object, next string, err error) {
 	client, err := s.connect(ctx)
 	if err != nil {
 		return nil, "", err
@@ -137,8 +140,11 @@ func (s *s3Store) list(ctx context.Context, prefix, after, page string) (objects
 	in := &s3.ListObjectsV2Input{Bucket: &s.bucket, Prefix: aws.String(s.prefix + prefix)}
 	if page != "" {
 		in.ContinuationToken = &page
-	} else if after != "" {
-		in.StartAfter = aws.String(s.prefix + after)
+	} else if names.after != "" {
+		in.StartAfter = aws.String(s.prefix + names.after)
+	}
+	if names.before != "" { // S3 has no upper limit for names, and sends them in order
+		in.MaxKeys = aws.Int32(shortPage)
 	}
 	out, err := client.ListObjectsV2(ctx, in)
 	if err != nil {
@@ -148,7 +154,7 @@ func (s *s3Store) list(ctx context.Context, prefix, after, page string) (objects
 		cold := o.StorageClass == types.ObjectStorageClassGlacier || o.StorageClass == types.ObjectStorageClassDeepArchive
 		objects = append(objects, Object{Name: strings.TrimPrefix(aws.ToString(o.Key), s.prefix), Size: aws.ToInt64(o.Size), Cold: cold})
 	}
-	if !aws.ToBool(out.IsTruncated) {
+	if !aws.ToBool(out.IsTruncated) || len(objects) > 0 && names.endsBefore(objects[len(objects)-1].Name) {
 		return objects, "", nil
 	}
 	if next = aws.ToString(out.NextContinuationToken); next == "" || next == page {

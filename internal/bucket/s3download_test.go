@@ -110,15 +110,16 @@ func TestDownloadOfEmptyObject(t *testing.T) {
 	}
 }
 
-func TestListAfter(t *testing.T) {
+func TestListBetween(t *testing.T) {
 	b := openFake(t, func(w http.ResponseWriter, r *http.Request) {
 		if got := r.URL.Query().Get("start-after"); got != "prefix/d/b" {
 			t.Errorf("got start-after=%s, want prefix/d/b", got)
 		}
-		fmt.Fprint(w, "<Result><Contents><Key>prefix/d/b</Key></Contents><Contents><Key>prefix/d/c</Key></Contents></Result>")
+		fmt.Fprint(w, "<Result><Contents><Key>prefix/d/b</Key></Contents><Contents><Key>prefix/d/c</Key></Contents>",
+			"<Contents><Key>prefix/d/d</Key></Contents><IsTruncated>true</IsTruncated></Result>")
 	})
-	if got, err := b.ListAfter(t.Context(), "d", "d/b"); err != nil || !slices.Equal(got, []Object{{Name: "d/c"}}) {
-		t.Errorf("got %v and %v, want only d/c, although the store ignores start-after", got, err)
+	if got, err := b.ListBetween(t.Context(), "d", "d/b", "d/d"); err != nil || !slices.Equal(got, []Object{{Name: "d/c"}}) {
+		t.Errorf("got %v and %v, want only d/c, and no request for another page", got, err)
 	}
 }
 

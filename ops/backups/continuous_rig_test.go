@@ -212,17 +212,17 @@ func (r restored) wantReadable(t *testing.T, want map[uint64]bool) {
 }
 
 func (c *liveCluster) List(ctx context.Context, dir string) ([]bucket.Object, error) {
-	return c.ListAfter(ctx, dir, "")
+	return c.ListBetween(ctx, dir, "", "")
 }
 
-func (c *liveCluster) ListAfter(ctx context.Context, dir, after string) ([]bucket.Object, error) {
+func (c *liveCluster) ListBetween(ctx context.Context, dir, after, before string) ([]bucket.Object, error) {
 	var listing func() error
 	if c.change(func() { listing = c.listing }); listing != nil {
 		if err := listing(); err != nil {
 			return nil, err
 		}
 	}
-	objects, err := c.Bucket.ListAfter(ctx, dir, after)
+	objects, err := c.Bucket.ListBetween(ctx, dir, after, before)
 	c.change(func() {
 		for i, o := range objects {
 			objects[i].Cold = slices.Contains(c.cold, o.Name)

@@ -23,8 +23,7 @@ type listing struct {
 	complete time.Time       // when everything was last listed
 }
 
-// lister keeps the leader's listing. Names sort as keyrings, log objects and states, so one request
-// from the head of the log finds all that is new, including the base of another cluster.
+// lister keeps the leader's listing, so that an upload need not list a week of log objects.
 type lister struct {
 	bucket bucket.Bucket
 	last   atomic.Pointer[listing]
@@ -42,22 +41,31 @@ func (l *lister) listAll(ctx context.Context, dir string) (*listing, error) {
 	return next, nil
 }
 
-// listFrom lists the log objects that start at or after an index. It lists everything the first
-// time, and if a backup has changed.
-func (l *lister) listFrom(ctx context.Context, ledger Ledger, from uint64) (*listing, error) {
+// listNew lists the backups, and the log objects that start within the last known one or the head,
+// which can be nil. It lists everything the first time, and if a backup has changed.
+func (l *lister) listNew(ctx context.Context, ledger Ledger, head *logHead) (*listing, error) {
 	dir, last := ledgerDir(ledger.ID), l.last.Load()
 	if last == nil {
 		return l.listAll(ctx, dir)
 	}
-	from = min(from, last.lastStart(ledger.Restore)) // a slow listAll can store a listing that lacks the head
-	objects, err := l.bucket.ListAfter(ctx, dir, fmt.Sprintf("%s%s/%012d", dir, logDir, from))
+	states, err := l.bucket.List(ctx, dir+stateDir)
 	if err != nil {
 		return nil, err
 	}
-	if !slices.Equal(statesOf(dir, objects), last.states) {
+	if !slices.Equal(states, last.states) {
 		return l.listAll(ctx, dir)
 	}
-	next := last.without(func(s logRange) bool { return s.from >= from })
+	// The range has an end, because indexes start again after a restore, so the old log sorts later.
+	starts := last.lastLog(ledger.Restore)
+	if head != nil {
+		starts.from, starts.to = min(starts.from, head.from), max(starts.to, head.to)
+	}
+	nameAt := func(index uint64) string { return fmt.Sprintf("%s%s/%012d", dir, logDir, index) }
+	objects, err := l.bucket.ListBetween(ctx, dir+logDir, nameAt(starts.from), nameAt(starts.to+1))
+	if err != nil {
+		return nil, err
+	}
+	next := last.without(func(s logRange) bool { return starts.from <= s.from && s.from <= starts.to })
 	next.logs = append(next.logs, logCatalog(dir, objects)...)
 	next.logs.sort()
 	l.last.CompareAndSwap(last, next)
@@ -88,14 +96,14 @@ func (l *listing) without(drop func(logRange) bool) *listing {
 	return &next
 }
 
-// lastStart returns where the last log object since a restore starts, or 0.
-func (l *listing) lastStart(restore string) uint64 {
+// lastLog returns the last log object since a restore, or the zero value.
+func (l *listing) lastLog(restore string) logRange {
 	for _, s := range slices.Backward(l.logs) {
 		if s.restore == restore {
-			return s.from
+			return s
 		}
 	}
-	return 0
+	return logRange{}
 }
 
 func statesOf(dir string, objects []bucket.Object) []bucket.Object {

@@ -197,11 +197,7 @@ func (w *logWriter) extend(ctx context.Context) (base entry, logs logRanges, at 
 	if err != nil {
 		return base, nil, at, err
 	}
-	var from uint64
-	if w.head != nil {
-		from = w.head.from
-	}
-	listed, err := w.lister.listFrom(ctx, l, from)
+	listed, err := w.lister.listNew(ctx, l, w.head)
 	if err == nil {
 		err = w.checkReplaced(listed, l)
 	}

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"math"
 	"slices"
 	"sync"
 	"time"
@@ -320,7 +319,7 @@ func (r *Remote) list(ctx context.Context, ledger Ledger, requested bool) (liste
 	if lister := &r.log.lister; requested || lister.isStale() {
 		listed, err = lister.listAll(ctx, ledgerDir(ledger.ID))
 	} else {
-		listed, err = lister.listFrom(ctx, ledger, math.MaxUint64)
+		listed, err = lister.listNew(ctx, ledger, nil)
 	}
 	if err == nil {
 		cold, writer := listed.checkCold(), listed.checkOtherWriter(ledger)

@@ -58,8 +58,8 @@ func (b *countingBucket) List(ctx context.Context, dir string) ([]bucket.Object,
 	return b.count(b.Bucket.List(ctx, dir))
 }
 
-func (b *countingBucket) ListAfter(ctx context.Context, dir, after string) ([]bucket.Object, error) {
-	return b.count(b.Bucket.ListAfter(ctx, dir, after))
+func (b *countingBucket) ListBetween(ctx context.Context, dir, after, before string) ([]bucket.Object, error) {
+	return b.count(b.Bucket.ListBetween(ctx, dir, after, before))
 }
 
 func (b *countingBucket) ListVersions(ctx context.Context, dir string) ([]bucket.Object, error) {
@@ -98,6 +98,27 @@ func TestTrafficOfAWeek(t *testing.T) {
 		// Two listings a minute have the head, and two an hour have everything.
 		if got, most := b.listed.Load(), 2*minutes+2*minutes/60*objects; got > most {
 			t.Errorf("got %d log objects in listings, want at most %d", got, most)
+		}
+	})
+}
+
+// Indexes start again after a restore, so the old cluster's log objects sort after the head.
+func TestUploadDoesNotListTheLogBeforeARestore(t *testing.T) {
+	live(t, func(t *testing.T, c *liveCluster) {
+		const old = 20
+		for i := range uint64(old) {
+			put(t, c, logRange{dir: ledgerDir(c.f.LedgerID), from: 1<<20 + i, to: 1<<20 + i + 1, start: time.Now(), end: time.Now(), lifetime: 35 * day}.name())
+		}
+		c.restore, c.restored = "0a1b", time.Now()
+		b, cfg := &countingBucket{Bucket: c.Bucket}, c.config()
+		cfg.Bucket = b
+		w := newLogWriter(cfg, func() {})
+		for i := range 5 {
+			c.register(strconv.Itoa(i))
+			orPanic(0, w.flush(t.Context(), nil))
+		}
+		if got := b.listed.Load(); got >= 2*old {
+			t.Errorf("got %d log objects in listings, want the %d old ones only once", got, old)
 		}
 	})
 }

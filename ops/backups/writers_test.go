@@ -13,7 +13,7 @@ func TestReplacedClusterWritesNothing(t *testing.T) {
 			return entry{dir: dir, number: 2, index: 1, at: time.Now(), lifetime: 35 * day, restore: "0a1b"}.baseMarker()
 		},
 		"log object": func(dir string) string {
-			return logRange{dir: dir, from: 1 << 20, to: 1 << 20, start: time.Now(), end: time.Now(), lifetime: 35 * day, restore: "0a1b"}.name()
+			return logRange{dir: dir, from: 1, to: 1, start: time.Now(), end: time.Now(), lifetime: 35 * day, restore: "0a1b"}.name()
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -22,6 +22,9 @@ func TestReplacedClusterWritesNothing(t *testing.T) {
 				c.minute("ada")
 				other := object(ledgerDir(c.f.LedgerID))
 				put(t, c, other)
+				if name == "log object" { // only a complete listing has it
+					advance(relistInterval + checkInterval)
+				}
 				before := orPanic(c.List(t.Context(), ""))
 				last := c.minute("bob")
 				_, _, err := r.Write(t.Context())
@@ -32,7 +35,7 @@ func TestReplacedClusterWritesNothing(t *testing.T) {
 					t.Errorf("got %v, want the bucket unchanged", after)
 				}
 				c.lose(c.file(other))
-				advance(LogInterval)
+				advance(relistInterval + 2*checkInterval)
 				if err := r.Superseded(); err != nil {
 					t.Errorf("got %v without the object, want no alarm", err)
 				}

@@ -157,9 +157,9 @@ func (b *faultyBucket) Delete(ctx context.Context, name string) error {
 	return b.call(ctx, func(ctx context.Context) error { return b.Bucket.Delete(ctx, name) })
 }
 
-func (b *faultyBucket) ListAfter(ctx context.Context, dir, after string) (objects []bucket.Object, err error) {
+func (b *faultyBucket) ListBetween(ctx context.Context, dir, after, before string) (objects []bucket.Object, err error) {
 	err = b.call(ctx, func(ctx context.Context) (err error) {
-		objects, err = b.Bucket.ListAfter(ctx, dir, after)
+		objects, err = b.Bucket.ListBetween(ctx, dir, after, before)
 		return err
 	})
 	return objects, err
