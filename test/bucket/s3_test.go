@@ -143,6 +143,10 @@ func TestSeaweedFS(t *testing.T) {
 		if err != nil || len(got) != count || got[count-1].Name != "dir/1000" {
 			t.Errorf("got %d objects, %v, want %d", len(got), err, count)
 		}
+		got, err = b.ListBetween(t.Context(), "dir", "dir/01", "dir/0220")
+		if err != nil || len(got) != 120 || got[0].Name != "dir/0100" {
+			t.Errorf("got %d objects, %v, want the 120 from dir/0100", len(got), err)
+		}
 	})
 
 	t.Run("backups refuse Object Lock", func(t *testing.T) {
