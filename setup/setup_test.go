@@ -56,7 +56,7 @@ func newSite(t *testing.T) *site {
 	s := &site{t: t, dir: t.TempDir(), binary: os.Getenv("CRETO_BIN"), port: ports.Block(t)}
 	if s.binary == "" {
 		s.binary = filepath.Join(t.TempDir(), "creto")
-		if out, err := exec.CommandContext(t.Context(), "go", "build", "-o", s.binary, "../..").CombinedOutput(); err != nil {
+		if out, err := exec.CommandContext(t.Context(), "go", "build", "-o", s.binary, "../cmd/creto").CombinedOutput(); err != nil {
 			t.Fatalf("go build: %v\n%s", err, out)
 		}
 	}
