@@ -1,6 +1,9 @@
 package mask
 
-import "math"
+import (
+	"math"
+	"slices"
+)
 
 // FindCredential returns the offset of the first credential in the text of a file, or -1.
 //
@@ -8,10 +11,12 @@ import "math"
 // has many of those, as in `token: "test"`, and here each one would make a person wait.
 func FindCredential(text string) int {
 	m := masker{vendors: vendorScan{work: math.MinInt}} // a lock file has many random words
-	for _, s := range m.find(text, false) {
-		if looksLikePassword(text[s.start:s.end]) {
-			return s.start
-		}
+	if found := m.credentials(text); len(found) > 0 {
+		return found[0].start
 	}
 	return -1
+}
+
+func (m *masker) credentials(text string) []span {
+	return slices.DeleteFunc(m.find(text, false), func(s span) bool { return !looksLikePassword(text[s.start:s.end]) })
 }

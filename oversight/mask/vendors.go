@@ -15,7 +15,9 @@ import (
 // A vendorRule recognizes one format of tokens.
 type vendorRule struct {
 	pattern func() *stdregexp.Regexp
-	group   int // of the token; 0 means the first that is not empty
+	// undelimited is the pattern for a token that other text can adjoin.
+	undelimited func() *stdregexp.Regexp
+	group       int // of the token; 0 means the first that is not empty
 }
 
 type keyword struct {
@@ -39,13 +41,27 @@ var keywords = sync.OnceValue(func() map[[2]byte][]keyword {
 		if r.SkipReport || needsOthers || r.Path != "" || r.Regex == "" || strings.HasPrefix(r.ID, "generic-") {
 			continue
 		}
-		rule := &vendorRule{sync.OnceValue(func() *stdregexp.Regexp { return stdregexp.MustCompile(r.Regex) }), r.ValueGroup}
+		rule := &vendorRule{compileOnce(r.Regex), compileOnce(withoutDelimiters(r)), r.ValueGroup}
 		for _, k := range r.Keywords {
 			index[[2]byte([]byte(k))] = append(index[[2]byte([]byte(k))], keyword{k, rule})
 		}
 	}
 	return index
 })
+
+func compileOnce(pattern string) func() *stdregexp.Regexp {
+	return sync.OnceValue(func() *stdregexp.Regexp { return stdregexp.MustCompile(pattern) })
+}
+
+// withoutDelimiters returns a rule's pattern without what it requires around a token. A rule keeps that
+// if its keywords are so short that they occur within other text.
+func withoutDelimiters(r config.Rule) string {
+	const minKeyword, tokenEnd = 4, `(?:\\?['"\x60]|[\s;)]|\\[nr]|$)`
+	if r.Confidence != "high" || slices.ContainsFunc(r.Keywords, func(k string) bool { return len(k) < minKeyword }) {
+		return r.Regex
+	}
+	return strings.NewReplacer(tokenEnd, "", `\\`, `\\`, `\b`, "").Replace(r.Regex)
+}
 
 const (
 	// margin is how many bytes before a word can have its keyword.
@@ -56,7 +72,10 @@ const (
 )
 
 // vendorScan looks for tokens in the strings of one original.
-type vendorScan struct{ work int }
+type vendorScan struct {
+	work        int
+	undelimited bool // other text can adjoin a token
+}
 
 func isInToken(c byte) bool { return isBase64(c) || strings.IndexByte("_-.:~|%", c) >= 0 }
 
@@ -76,7 +95,7 @@ func (v *vendorScan) find(t *source) {
 		window := span{max(0, word.start-margin), min(len(t.text), word.end+2)}
 		for _, rule := range rulesFor(t.lower[window.start:window.end]) {
 			if v.work += window.end - window.start; v.work <= maxVendorWork {
-				rule.find(t, window, word)
+				rule.find(t, window, word, v.undelimited)
 			} else if word.end-word.start <= maxValue {
 				t.addToken(span{word.start, min(word.end, inertEnd(t.text[:word.end], word.start))})
 				break
@@ -97,12 +116,16 @@ func rulesFor(lower string) (rules []*vendorRule) {
 	return rules
 }
 
-func (r *vendorRule) find(t *source, window, word span) {
+func (r *vendorRule) find(t *source, window, word span, undelimited bool) {
+	pattern := r.pattern
+	if undelimited {
+		pattern = r.undelimited
+	}
 	text := t.text[window.start:window.end]
 	if t.text[word.end-1] == '-' { // some patterns end with \b, although their tokens can end with a dash
 		text = t.text[window.start:word.end-1] + "_" + t.text[word.end:window.end]
 	}
-	for _, match := range r.pattern().FindAllStringSubmatchIndex(text, -1) {
+	for _, match := range pattern().FindAllStringSubmatchIndex(text, -1) {
 		group := r.group
 		for i := 1; group == 0 && 2*i < len(match); i++ {
 			if match[2*i] < match[2*i+1] {

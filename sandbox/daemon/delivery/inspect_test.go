@@ -26,7 +26,9 @@ func TestFindings(t *testing.T) {
 		"echo x >>fixture; echo x >>.npmrc":                           "",
 		"git mv fixture moved":                                        "",
 		"git rm -q fixture":                                           "",
-		"printf '\\0\\n' >binary; " + add + ">binary":                 "",
+		"printf '\\0\\n' >binary; " + add + ">binary":                 `has a credential in "binary"`,
+		add + "a; iconv -t UTF-16 a >ps1; rm a":                       `has a credential in "ps1"`,
+		"head -c 3000000 /dev/urandom >photo":                         "",
 		"touch .env.example; echo 'token: test' >a":                   "",
 		add + "'é b'":                                                 `has a credential in "é b"`,
 		"printf '++ b/x\\ncommit 1\\ndiff x\\n' >a; " + add + ">a":    `has a credential in "a"`,
@@ -116,6 +118,14 @@ func TestSecretFilesAreThoseOfTheStarter(t *testing.T) {
 		if got := secretPrefix("a/" + path + "/b"); got != "a/"+path {
 			t.Errorf("got %q for %s", got, path)
 		}
+	}
+}
+
+func TestBinaryFilesDoNotCountTowardTheLimit(t *testing.T) {
+	s := patchScanner{inDiff: true, file: "model", scanned: maxPatches - 1}
+	_, _ = contentWriter{&s}.Write([]byte(strings.Repeat("\x00the name of a layer\x00", scanChunk) + credential))
+	if findings, err := s.finish(); err != nil || len(findings) != 1 {
+		t.Errorf("got %q and the error %v, want the credential at the file's end", findings, err)
 	}
 }
 

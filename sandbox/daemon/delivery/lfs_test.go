@@ -93,7 +93,9 @@ func TestLFSObjectsLeaveOnlyWithAnAllowedPush(t *testing.T) {
 	}{
 		"a credential":         {program: secret + pushes, problem: finding},
 		"approved":             {program: secret, approves: true, objects: 2},
-		"binary":               {program: "printf '\\0' >a.bin; echo " + credential + " >>a.bin" + commitAll, objects: 1},
+		"binary":               {program: "printf '\\0' >a.bin; echo " + credential + " >>a.bin" + commitAll, problem: finding},
+		"UTF-16":               {program: "echo " + credential + " | iconv -t UTF-16 >a.bin" + commitAll, problem: finding},
+		"an image":             {program: "head -c 3000000 /dev/urandom >a.bin" + commitAll, objects: 1},
 		"no room":              {program: "echo logo >a.bin" + commitAll, fault: noLFS, problem: "its Git LFS objects could not be uploaded"},
 		"an object is deleted": {program: "echo logo >a.bin" + commitAll + "; git rm -q a.bin; git commit -qm Delete; rm -r .git/lfs/objects/*", problem: "404"},
 	} {

@@ -6,7 +6,7 @@ import (
 	"path"
 )
 
-// errSkipped ends the reading of an object that is binary, has a finding, or exceeds the limit.
+// errSkipped ends the reading of an object that has a finding or exceeds the limit.
 var errSkipped = errors.New("the rest of the object is not searched")
 
 // scanObjects searches objects in Git LFS as it does the files that point to them. Those that the clone

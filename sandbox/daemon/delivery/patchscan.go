@@ -14,7 +14,8 @@ import (
 
 const (
 	maxFindings = 10
-	// maxPatches limits the text that is searched for one push.
+	// maxPatches limits the text that is searched for one push. Binary files have no limit, because
+	// large assets are common.
 	maxPatches = 64 << 20
 	// scanChunk is how much text is searched at once. A longer line is searched in parts.
 	scanChunk = 64 << 10
@@ -42,7 +43,8 @@ type patchScanner struct {
 	blob   string // its new ID
 	isNew  bool
 	marker string // that starts an added line of the file's hunks; empty before the first
-	skip   bool   // the file is binary, or has a finding
+	skip   bool   // the file has a finding
+	binary bool   // the file has a NUL
 	text   []byte // that is still to be searched
 }
 
@@ -127,17 +129,26 @@ func (s *patchScanner) startFile(name string) {
 }
 
 func (s *patchScanner) add(text string) {
-	if s.skip = s.skip || strings.Contains(text, "\x00"); s.skip {
+	if s.skip {
 		return
 	}
+	s.binary = s.binary || strings.Contains(text, "\x00")
 	if s.text = append(s.text, text...); len(s.text) >= scanChunk {
 		s.search()
 		s.text = slices.Delete(s.text, 0, len(s.text)-scanOverlap)
 	}
 }
 
+func (s *patchScanner) hasCredential() bool {
+	if s.binary {
+		return s.scanned <= maxPatches && mask.HasCredential(s.text)
+	}
+	s.scanned += len(s.text)
+	return s.scanned <= maxPatches && mask.FindCredential(string(s.text)) >= 0
+}
+
 func (s *patchScanner) search() {
-	if s.scanned += len(s.text); s.scanned > maxPatches || mask.FindCredential(string(s.text)) < 0 {
+	if !s.hasCredential() {
 		return
 	}
 	if s.inDiff {
@@ -152,7 +163,7 @@ func (s *patchScanner) endSection(nextIsDiff bool) {
 	if !s.skip {
 		s.search()
 	}
-	s.inDiff, s.file, s.blob, s.isNew, s.marker, s.skip, s.text = nextIsDiff, "", "", false, "", false, s.text[:0]
+	s.inDiff, s.file, s.blob, s.isNew, s.marker, s.skip, s.binary, s.text = nextIsDiff, "", "", false, "", false, false, s.text[:0]
 }
 
 func (s *patchScanner) report(format string, args ...any) {
