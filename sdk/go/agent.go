@@ -42,7 +42,7 @@ type AgentConfig struct {
 	// Unnumbered, if it is set, is asked before each event whether that gets the option [Unnumbered].
 	Unnumbered func() bool
 	// Random draws ids and nonces; nil = crypto/rand. Now is the clock of client times, which date usage on invoices; nil = time.Now.
-	// If Connect asks for the ledger ID of a test ledger, whose clock can be moved, nil leaves usage undated, so that it counts at that clock's time.
+	// If Client has a test ledger, whose clock can be moved, nil leaves usage undated, so that it counts at that clock's time.
 	Random io.Reader
 	Now    func() time.Time
 }
@@ -53,7 +53,7 @@ type Agent struct {
 	instance [8]byte
 	seq      atomic.Uint64
 	declared dimension.Cache
-	undated  bool // usage has no client time unless an option sets one
+	ownClock bool // the program has set AgentConfig.Now
 }
 
 // Connect returns the agent of a configuration, asking the cluster for what it leaves out.
@@ -61,7 +61,6 @@ func Connect(ctx context.Context, c AgentConfig) (*Agent, error) {
 	if c.Client == nil {
 		return nil, errors.New("connect: no client")
 	}
-	var testLedger bool
 	if c.LedgerID == (nhi.Digest{}) {
 		t, err := cretov1.NewIdentityServiceClient(c.Client).GetTenant(ctx, &cretov1.GetTenantRequest{Tenant: c.Tenant[:]})
 		if err != nil {
@@ -70,13 +69,10 @@ func Connect(ctx context.Context, c AgentConfig) (*Agent, error) {
 		if len(t.GetLedgerId()) != len(c.LedgerID) {
 			return nil, fmt.Errorf("connect: ledger id has %d bytes", len(t.GetLedgerId()))
 		}
-		c.LedgerID, testLedger = nhi.Digest(t.GetLedgerId()), t.GetTest()
+		c.LedgerID = nhi.Digest(t.GetLedgerId())
+		c.Client.ledgerKind.set(t.GetTest())
 	}
-	a, err := NewAgent(c)
-	if err == nil {
-		a.undated = testLedger && c.Now == nil
-	}
-	return a, err
+	return NewAgent(c)
 }
 
 // NewAgent returns the agent of a configuration that is complete, without asking anybody. Client may be nil for an agent
@@ -93,10 +89,10 @@ func NewAgent(c AgentConfig) (*Agent, error) {
 	if c.Random == nil {
 		c.Random = rand.Reader
 	}
-	if c.Now == nil {
-		c.Now = time.Now
+	a := &Agent{c: c, ownClock: c.Now != nil}
+	if !a.ownClock {
+		a.c.Now = time.Now
 	}
-	a := &Agent{c: c}
 	if _, err := io.ReadFull(c.Random, a.instance[:]); err != nil {
 		return nil, fmt.Errorf("make agent: draw instance: %w", err)
 	}
@@ -186,7 +182,7 @@ func (a *Agent) draft(kind string, body []byte, opts []EventOption) (*draft, err
 		V: 1, LedgerID: a.c.LedgerID, Tenant: a.c.Tenant, Kind: kind, Agent: a.c.ID, Link: a.c.Link, Account: a.c.Account,
 		ClientTime: a.c.Now().UnixNano(), Body: body,
 	}}
-	if a.undated && isUsage(kind) {
+	if isUsage(kind) && !a.ownClock && a.c.Client.hasTestLedger() {
 		d.event.ClientTime = 0
 	}
 	var drawn [32]byte

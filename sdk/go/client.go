@@ -95,6 +95,7 @@ type Client struct {
 	timeout         time.Duration
 	scales          *scales
 	onBackupPending func() // may be nil
+	ledgerKind      ledgerKind
 	// recalls has connections of its own for the streams of recalls. They never end, and a connection carries only so many calls at a time.
 	recalls *Client
 
