@@ -241,7 +241,7 @@ func addModel(ctx context.Context, env *cmdenv.Env, w *signing.Actor, o *addMode
 		if o.replace && inForce && next != book && !effective.Before(modelprice.MonthStart(now)) {
 			listed, err := listBooks(ctx, w)
 			if err == nil {
-				err = checkNotInvoiced(ctx, env, w, listed, book.ID, effective)
+				err = checkNotInvoiced(ctx, env, w.Client, w.Tenant(), listed, book.ID, effective)
 			}
 			if err != nil {
 				return err

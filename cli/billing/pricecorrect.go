@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -18,6 +19,7 @@ import (
 	"github.com/creto-systems/creto/cli/signing"
 	"github.com/creto-systems/creto/internal/paging"
 	"github.com/creto-systems/creto/meter/price"
+	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
@@ -53,7 +55,7 @@ func correctPrices(ctx context.Context, env *cmdenv.Env, w *signing.Actor, o *ad
 	if err != nil {
 		return err
 	}
-	if err := checkNotInvoiced(ctx, env, w, listed, base.GetId(), replacements[0].Effective); err != nil {
+	if err := checkNotInvoiced(ctx, env, w.Client, w.Tenant(), listed, base.GetId(), replacements[0].Effective); err != nil {
 		return err
 	}
 	for i := range replacements {
@@ -93,23 +95,22 @@ func listBooks(ctx context.Context, w *signing.Actor) ([]*cretov1.PriceBook, err
 
 // checkNotInvoiced refuses to reprice usage that an invoice has billed with a book. An issued invoice
 // never changes, so reports would disagree with it.
-func checkNotInvoiced(ctx context.Context, env *cmdenv.Env, w *signing.Actor, listed []*cretov1.PriceBook, id string, from time.Time) error {
-	tenant := w.Tenant()
+func checkNotInvoiced(ctx context.Context, env *cmdenv.Env, conn grpc.ClientConnInterface, tenant nhi.ID, listed []*cretov1.PriceBook, id string, from time.Time) error {
 	req := &cretov1.ListInvoicesRequest{Tenant: tenant[:], PageSize: 1000}
 	var number string
 	until := from.UnixNano()
-	for inv, err := range paging.Items(ctx, cretov1.NewBillingServiceClient(w.Client).ListInvoices, req, (*cretov1.ListInvoicesResponse).GetInvoices) {
+	for inv, err := range paging.Items(ctx, cretov1.NewBillingServiceClient(conn).ListInvoices, req, (*cretov1.ListInvoicesResponse).GetInvoices) {
 		if status.Code(err) == codes.PermissionDenied {
 			env.Infof("warning: your roles do not permit reading invoices; any that was issued for this time keeps its prices")
 			return nil
 		} else if err != nil {
 			return err
 		}
-		uses := inv.GetBooks()
-		if len(uses) == 0 { // from a node of release 0.8
-			uses = []*cretov1.BookUse{{Book: inv.GetBook(), ToNs: inv.GetToNs()}}
+		if len(inv.GetBooks()) == 0 {
+			return exit.LocalError(fmt.Errorf("cannot check whether invoice %s has billed this usage, because the node does not list its price books", inv.GetNumber()),
+				"upgrade the cluster's nodes to this release")
 		}
-		for _, use := range uses {
+		for _, use := range inv.GetBooks() {
 			if inv.GetState() != "void" && use.GetToNs() > until &&
 				slices.ContainsFunc(listed, func(v *cretov1.PriceBook) bool { return v.GetId() == id && bytes.Equal(v.GetSha256(), use.GetBook()) }) {
 				number, until = inv.GetNumber(), use.GetToNs()
