@@ -341,7 +341,12 @@ func TestRollupsOfPrunedLeaves(t *testing.T) {
 		t.Fatalf("pruned %d leaves, want 20", n)
 	}
 	h.checkRollups(rollups, Question{Book: h.book})
-	s, _ := h.state()
+	s, tenant := h.state()
+	for from, events := range map[int64]uint64{0: 30, h.Now - int64(60*time.Hour): 20} {
+		if a, err := Query(t.Context(), s, tenant, Question{Book: h.book, From: from}, h.Now); err != nil || a.Whole != (from != 0) || a.Charges[1].Events != events {
+			t.Errorf("from %d: got %+v, %v, want %d events, and Whole only after the pruned ones", from, a, err, events)
+		}
+	}
 	if err := rollups.Sweep(s); err != nil {
 		t.Fatal(err)
 	}

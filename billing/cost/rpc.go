@@ -201,7 +201,7 @@ func (a *Answer) fill(res *cretov1.QueryCostResponse) {
 	res.OmittedGroups = a.OmittedGroups
 	res.AtTimeOfUse, res.Restated = true, a.Restated
 	if !a.Whole {
-		res.Why = "events of the window have been pruned, and are missing"
+		res.Why = "retention has pruned events of the range, so the cost excludes all usage up to the last of them"
 	}
 	if a.Whole && a.Undeclared != (Undeclared{}) {
 		res.Exact, res.Why = false, a.Undeclared.String()
