@@ -154,7 +154,7 @@ func (d *Draft) sort(inv *Invoice, p Period, eras []era) (map[*price.Charge]*cha
 		}
 		x.add(k, g, units)
 	}
-	for _, x := range by { // the first events are the first in time, whoever's they are
+	for _, x := range by { // order the events by time, across accounts
 		for _, part := range x.parts {
 			slices.SortStableFunc(part.Events, func(a, b price.Event) int { return cmp.Compare(a.Order, b.Order) })
 		}

@@ -130,8 +130,8 @@ func (u Unknown) String() string {
 	return s
 }
 
-// Owed says whether the usage would be billed if it had a price. The rest is what the ledger takes back from an earlier period, for a credit note.
-func (u Unknown) Owed() bool { return u.Units != "0" && !strings.HasPrefix(u.Units, "-") }
+// Owed reports whether a price for the usage could change the total. Negative units would lower it.
+func (u Unknown) Owed() bool { return u.Units != "0" }
 
 // Tax is a percentage of the net amount.
 type Tax struct {
@@ -180,7 +180,7 @@ func (inv *Invoice) Rated(b *price.Book) (out price.Invoice, err error) {
 		out.Items, out.Exact = append(out.Items, price.Item{Charge: i.Charge, Bill: bill}), out.Exact.Add(bill.Exact)
 	}
 	for _, u := range inv.Unpriced {
-		if u.Owed() {
+		if u.Owed() && !strings.HasPrefix(u.Units, "-") { // a tenant's negative units can be reversals of an earlier period
 			out.Unpriced = append(out.Unpriced, &price.UnpricedError{Meter: u.Meter, Of: u.Of})
 		}
 	}

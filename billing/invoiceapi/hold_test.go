@@ -265,3 +265,29 @@ func TestLevelInTheArchiveIsKept(t *testing.T) {
 		}
 	}
 }
+
+func TestReversalOfPrunedUsageIsNamedToItsCustomerOnly(t *testing.T) {
+	w := newWorld(t)
+	w.retain()
+	acme, other := w.addCustomer("acme"), w.addCustomer("other")
+	event := w.use(acme, "tokens", 100)
+	w.use(other, "tokens", 100)
+	w.goToDay(time.February, 2)
+	w.issue(acme, "2026-01")
+	w.issue(other, "2026-01")
+	w.goToDay(time.July, 20)
+	w.use(acme, "tokens", 20)
+	w.use(other, "tokens", 20)
+	w.reverse(event, "twice")
+	w.goToDay(time.August, 2)
+	w.Certify()
+	for w.Apply(&ledger.Command{Type: ledger.CommandPrune, Tenant: w.Tenant, Class: ledger.RetainUsage}).(ledger.PruneResult).More { // without a hold, as in release 0.8
+	}
+	w.wantPruned(true, event)
+	for who, named := range map[nhi.ID]bool{acme: true, other: false} {
+		inv, warnings := w.bill(who, "2026-07")
+		if inv.Net != "1.00" || strings.Contains(warnings, fmt.Sprintf("reversed leaf %d has been pruned", event)) != named {
+			t.Errorf("got %s with the warnings %q, want 1.00, and the reversal named: %t", inv.Net, warnings, named)
+		}
+	}
+}

@@ -137,7 +137,7 @@ func (s *Service) Finish(ctx context.Context, req *DraftRequest, draft *invoice.
 		if name := u.NotRecorded(); name != "" {
 			why = fmt.Sprintf("dimension %.64q was not declared when it was recorded; approve the book first, or %s", name, dimension.HowToDeclare(u.Meter, name))
 		}
-		if strings.HasPrefix(u.Units, "-") {
+		if req.Customer == nil && strings.HasPrefix(u.Units, "-") {
 			why = "it reverses usage from an earlier period, which that customer's next invoice restates"
 		}
 		s.warn(Notice, "not in the total: %s: %s", quantities.unpriced(u), why)
