@@ -2,44 +2,71 @@ package invoiceapi
 
 import (
 	"context"
+	"slices"
 	"strings"
 
 	"github.com/creto-systems/creto/billing/invoice"
 	"github.com/creto-systems/creto/billing/invoicing"
 	"github.com/creto-systems/creto/meter/price"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
 // creditedUsage returns how much of a stretch's decrease its credit notes for usage have refunded. It
-// fails if another note has exactly the amount that would be refunded, because that is likely the same refund.
+// fails if the rest would be refunded although another note may have done that.
 func (r *restater) creditedUsage(ctx context.Context, x *stretch, y invoice.Restatement) (price.Decimal, error) {
-	if x.record.GetCredited() == 0 {
-		return price.Decimal{}, nil
-	}
-	record, err := r.record(ctx, x.record.GetNumber())
+	notes, err := r.creditNotes(ctx, x.record)
 	if err != nil {
 		return price.Decimal{}, err
 	}
-	currency := record.GetCurrency()
-	net := func(gross uint64) price.Decimal {
-		return number(x.doc.Net).Mul(price.Major(gross, currency)).QuoRound(price.Major(record.GetTotal(), currency), price.CurrencyPlaces(currency), price.HalfUp)
-	}
 	var usage uint64
-	for _, note := range record.GetCreditNotes() {
+	var doubtful []*cretov1.CreditNote
+	for _, note := range notes {
 		if strings.HasPrefix(note.GetReason(), invoicing.UsageRefund) {
 			usage += note.GetAmount()
+		} else {
+			doubtful = append(doubtful, note)
 		}
 	}
-	y.Credited = price.Min(net(usage), price.Shortfall(x.own.net, y.Owed))
+	if currency := x.record.GetCurrency(); usage > 0 {
+		net := number(x.doc.Net).Mul(price.Major(usage, currency)).QuoRound(price.Major(x.record.GetTotal(), currency), price.CurrencyPlaces(currency), price.HalfUp)
+		y.Credited = price.Min(net, price.Shortfall(x.own.net, y.Owed))
+	}
 	refund := y.Difference().Neg()
-	if usage == record.GetCredited() || refund.Sign() <= 0 || y.Left {
+	if refund.Sign() <= 0 || y.Left {
 		return y.Credited, nil
 	}
-	for _, note := range record.GetCreditNotes() {
-		sameAmount := refund.Equal(net(note.GetAmount())) || refund.Equal(price.Major(note.GetAmount(), currency))
-		if sameAmount && !strings.HasPrefix(note.GetReason(), invoicing.UsageRefund) {
-			return price.Decimal{}, problem(invoicing.AlreadyCredited, "credit note %s has the same amount, and may already be this refund", note.GetNumber())
+	for _, record := range r.increasedBy(x) { // a note does not say which of an invoice's months it is for
+		if notes, err = r.creditNotes(ctx, record); err != nil {
+			return price.Decimal{}, err
 		}
+		doubtful = append(doubtful, notes...)
 	}
-	r.warn(invoicing.AlreadyCredited, "this invoice refunds a part of %s, in addition to its credit notes", record.GetNumber())
-	return y.Credited, nil
+	if len(doubtful) == 0 {
+		return y.Credited, nil
+	}
+	var names []string
+	for _, note := range doubtful {
+		names = append(names, "credit note "+note.GetNumber())
+	}
+	return price.Decimal{}, problem(invoicing.AlreadyCredited, "it would refund %s before tax, of which %s may already have refunded a part or all", refund, strings.Join(names, " and "))
+}
+
+// creditNotes returns an invoice's credit notes, except those for goodwill. The invoice can be nil.
+func (r *restater) creditNotes(ctx context.Context, listed *cretov1.Invoice) ([]*cretov1.CreditNote, error) {
+	if listed.GetCredited() == 0 {
+		return nil, nil
+	}
+	record, err := r.record(ctx, listed.GetNumber())
+	return slices.DeleteFunc(slices.Clone(record.GetCreditNotes()), func(note *cretov1.CreditNote) bool {
+		return strings.HasPrefix(note.GetReason(), invoicing.Goodwill)
+	}), err
+}
+
+// increasedBy returns the later invoices that have billed more for a stretch.
+func (r *restater) increasedBy(x *stretch) []*cretov1.Invoice {
+	increased := make(map[*invoice.Invoice]bool)
+	r.eachRestatement(x, func(on *invoice.Invoice, y *invoice.Restatement) {
+		increased[on] = increased[on] || y.Amount().Sign() > 0
+	})
+	return slices.DeleteFunc(slices.Clone(r.issued), func(record *cretov1.Invoice) bool { return !increased[r.docs[record.GetNumber()]] })
 }

@@ -162,7 +162,11 @@ func (r *restater) cannotRestate(x *stretch, err error) error {
 	if _, ok := errors.AsType[*invoicing.Error](err); !ok {
 		return err
 	}
-	return problem(invoicing.MissingAdjustment, "cannot compute the line %q: %w", r.name(x), err)
+	code := invoicing.MissingAdjustment
+	if hasCode(err, invoicing.AlreadyCredited) {
+		code = invoicing.AlreadyCredited
+	}
+	return problem(code, "cannot compute the line %q: %w", r.name(x), err)
 }
 
 // readStatements reads what the invoices say about some stretches, and returns those that can be
@@ -312,7 +316,8 @@ func (r *restater) newlyUnpriced(ctx context.Context, inv *invoice.Invoice, list
 	err := invoicing.Connected(r.client).OmitCosts(ctx, inv)
 	return slices.DeleteFunc(inv.Unpriced, func(u invoice.Unknown) bool {
 		return !u.Owed() || slices.ContainsFunc(listed, func(l invoice.Unknown) bool {
-			return l.Meter == u.Meter && maps.Equal(l.Of, u.Of) && !number(l.Units).Less(number(u.Units))
+			units := number(u.Units)
+			return l.Meter == u.Meter && maps.Equal(l.Of, u.Of) && units.Sub(number(l.Units)).Sign() != units.Sign()
 		})
 	}), err
 }

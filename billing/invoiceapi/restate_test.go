@@ -112,7 +112,7 @@ func TestUpgradeBillsNothing(t *testing.T) {
 }
 
 func TestCreditNotesAndReversals(t *testing.T) {
-	for reason, want := range map[string]string{"goodwill": "-3.00", invoicing.UsageRefund + "twice": "-1.00"} {
+	for reason, want := range map[string]string{invoicing.Goodwill + "outage": "-3.00", invoicing.UsageRefund + "twice": "-1.00"} {
 		w, who, event := newBilled(t)
 		w.do(kind.InvoiceCredit, kind.CreditNoteBody{Invoice: "INV-000001", Amount: 238, Reason: reason}) // 2 EUR and tax
 		w.reverse(event, "twice")
@@ -123,17 +123,48 @@ func TestCreditNotesAndReversals(t *testing.T) {
 	}
 }
 
-func TestCreditNoteWithTheAmountOfARefundStopsItsCustomer(t *testing.T) {
-	for _, cents := range []uint64{357, 300} { // with and without tax
+func (w *world) wantStopped(who nhi.ID, period, why string) {
+	w.T.Helper()
+	if _, err := w.service.IssueInvoice(w.T.Context(), w.request(who, period)); err == nil || !strings.Contains(err.Error(), why) {
+		w.T.Errorf("invoice for %s: got %v, want an error with %q", period, err, why)
+	}
+}
+
+func TestCreditNoteThatMayBeARefundStopsItsCustomer(t *testing.T) {
+	for _, cents := range []uint64{100, 357, 500} { // the refund is 3.57 EUR with tax
 		w, who, event := newBilled(t)
 		w.do(kind.InvoiceCredit, kind.CreditNoteBody{Invoice: "INV-000001", Amount: cents, Reason: "counted twice"})
-		w.reverse(event, "twice")
 		w.goToDay(time.March, 2)
-		if _, err := w.service.IssueInvoice(t.Context(), w.request(who, "2026-02")); err == nil || !strings.Contains(err.Error(), "CN-000001 has the same amount") {
-			t.Errorf("got %v, want an error about the note", err)
-		}
-		w.wantNet(who, "2026-02", "0.00", leaveEarlier)
+		w.use(who, "tokens", 20)
+		w.goToDay(time.April, 2)
+		w.wantNet(who, "2026-03", "1.00")
+		w.reverse(event, "twice")
+		w.goToDay(time.May, 2)
+		w.wantStopped(who, "2026-04", "credit note CN-000001")
+		w.wantNet(who, "2026-04", "0.00", leaveEarlier)
 	}
+}
+
+func TestCreditNoteOfTheInvoiceThatBilledLateUsageStopsItsCustomer(t *testing.T) {
+	w, who, _ := newBilled(t)
+	late := w.useAt(day(time.January, 31), who, "tokens", 60)
+	w.goToDay(time.March, 2)
+	w.wantNet(who, "2026-02", "3.00")
+	w.do(kind.InvoiceCredit, kind.CreditNoteBody{Invoice: "INV-000002", Amount: 357, Reason: invoicing.UsageRefund + "twice"})
+	w.reverse(late, "twice")
+	w.goToDay(time.April, 2)
+	w.wantStopped(who, "2026-03", "credit note CN-000001")
+}
+
+func TestNegativeUsageWithoutAPriceStopsItsCustomer(t *testing.T) {
+	w := newWorld(t)
+	who := w.addCustomer("acme")
+	w.do(kind.MeterDefine, kind.MeterBody{Name: "parcels", Version: 1, Unit: "parcel", Aggregation: kind.Sum, Negative: true})
+	w.movePlan(who, w.sell("shipping", 1, "meter: parcels, where: {region: [eu]}, tiers: [{price: 1}]"), kind.SubscriptionBody{Change: kind.ChangeNow})
+	w.use(who, "parcels", 100, kind.Dim{Name: "region", Value: "eu"})
+	w.use(who, "parcels", 0, kind.Dim{Name: "region", Value: "EU"}, kind.NegativeDim("parcels", 40))
+	w.goToDay(time.February, 2)
+	w.wantStopped(who, "2026-01", "some usage has no price")
 }
 
 func TestMonthBeforeThePricesStopsItsCustomer(t *testing.T) {

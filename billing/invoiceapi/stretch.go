@@ -249,7 +249,7 @@ func (r *restater) touch(ctx context.Context, list []*stretch) error {
 		}
 		for _, t := range r.reversals {
 			if t.index >= known.reversals && t.used == 0 && t.target < record.GetEndIndex() && r.mayHavePaid(t) {
-				r.warn(invoicing.Notice, "reversed leaf %d has been pruned or lost; if it was this customer's usage, refund it with `creto invoice credit`", t.target)
+				r.warn(invoicing.Notice, "reversed leaf %d has been pruned or lost; if it was this customer's usage, refund it with `creto invoice credit --usage`", t.target)
 			}
 		}
 		if err := r.touchLate(ctx, list, last, known.reversals); err != nil {

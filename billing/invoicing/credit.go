@@ -15,14 +15,15 @@ import (
 type CreditRequest struct {
 	Invoice string // number of the invoice to credit
 	Amount  string // decimal, in the invoice's currency
-	Reason  string
+	Reason  string // see UsageRefund and Goodwill
 	Series  string // prefix of the number; empty for the default
-	// Usage says that the note refunds usage, so that reversing that usage refunds no more.
-	Usage bool
 }
 
-// UsageRefund begins the reason of a credit note that refunds usage.
-const UsageRefund = "usage refund: "
+// These begin the reason of a credit note, and say how it relates to the refunds of later invoices.
+const (
+	UsageRefund = "usage refund: " // it is such a refund
+	Goodwill    = "goodwill: "     // it is in addition to them
+)
 
 // CreditNote is an issued credit note.
 type CreditNote struct {
@@ -38,9 +39,6 @@ func Credit(ctx context.Context, conn grpc.ClientConnInterface, signer Submitter
 	}
 	total, currency := record.GetTotal(), record.GetCurrency()
 	b := kind.CreditNoteBody{Invoice: req.Invoice, Reason: req.Reason, Series: req.Series}
-	if req.Usage {
-		b.Reason = UsageRefund + b.Reason
-	}
 	if b.Amount, err = ParseMoney(req.Amount, currency); err != nil {
 		return nil, newError(Invalid, "credit amount: %w", err)
 	}

@@ -39,6 +39,7 @@ const (
 	ArchiveLoss                       // the archive has lost events that the invoice depends on
 	Ceiling                           // some usage has only a generated ceiling as its price
 	UnknownTax                        // the rates of the customer's last invoice cannot be read
+	AlreadyCredited                   // a credit note may have paid a refund that is due
 )
 
 // Codes used only for warnings.
@@ -46,7 +47,6 @@ const (
 	Notice              Code = iota + 100 // no specific action is needed
 	NoPayer                               // some usage belongs to no customer
 	BookNotInForce                        // the book was not active for the whole period
-	AlreadyCredited                       // a refunded invoice also has credit notes
 	UncheckedAdjustment                   // the earlier invoice is needed to compute an adjustment
 	MissingGlyph                          // no font has a character of the PDF
 	WrongIncluded                         // the subscription's periods give other included units

@@ -221,18 +221,29 @@ func newInvoiceMoveCmd(env *cmdenv.Env, name, verb, short, long string) *cobra.C
 
 func newInvoiceCreditCmd(env *cmdenv.Env) *cobra.Command {
 	var b invoicing.CreditRequest
+	var usage, goodwill bool
 	c := &cobra.Command{
 		Use: "credit NUMBER", Short: "Issue a credit note",
 		Long: `Issue a numbered credit note for part or all of an invoice. An invoice's credit notes cannot exceed
 its total. A credit note moves no money: refund a collected invoice in Stripe.
 
-A credit note is in addition to what later invoices refund for reversed usage. With --usage, it is
-that refund: reversing the usage then returns only what exceeds the note.`,
-		Example: "  creto invoice credit INV-000007 --amount 4.20 --reason 'a day without service' --as ada", Args: cmdenv.ExactArgs("NUMBER"),
+Say what the note is for, so that nothing is refunded twice. With --usage, it is the refund for wrong
+usage or fees: a later invoice then refunds only what exceeds the note. With --goodwill, it is in
+addition to any such refund. The note that "creto invoice rerate" prints needs neither.`,
+		Example: "  creto invoice credit INV-000007 --amount 4.20 --goodwill --reason 'a day without service' --as ada", Args: cmdenv.ExactArgs("NUMBER"),
 		RunE: func(c *cobra.Command, args []string) error {
 			b.Invoice = args[0]
 			if b.Amount == "" || b.Reason == "" || strings.HasPrefix(b.Amount, "-") {
-				return exit.UsageError(errors.New("a positive --amount and a --reason are required"), "for example: --amount 4.20 --reason 'service outage'")
+				return exit.UsageError(errors.New("a positive --amount and a --reason are required"), "for example: --amount 4.20 --goodwill --reason 'service outage'")
+			}
+			switch {
+			case usage:
+				b.Reason = invoicing.UsageRefund + b.Reason
+			case goodwill:
+				b.Reason = invoicing.Goodwill + b.Reason
+			case b.Reason != rerateReason:
+				return exit.UsageError(errors.New("--usage or --goodwill is required"),
+					"pass --usage if the note refunds wrong usage or fees, so that no later invoice refunds them again", "otherwise pass --goodwill")
 			}
 			return signing.Act(c.Context(), env, signing.ByActor, func(ctx context.Context, w *signing.Actor) error {
 				note, err := invoicing.Credit(ctx, w.Client, w, b)
@@ -245,7 +256,9 @@ that refund: reversing the usage then returns only what exceeds the note.`,
 	}
 	c.Flags().StringVar(&b.Amount, "amount", "", "amount in the invoice's currency")
 	c.Flags().StringVar(&b.Reason, "reason", "", "reason; stored permanently, so omit personal data")
-	c.Flags().BoolVar(&b.Usage, "usage", false, "the note refunds usage that is reversed, or will be")
+	c.Flags().BoolVar(&usage, "usage", false, "the note refunds wrong usage or fees, which no later invoice has refunded yet")
+	c.Flags().BoolVar(&goodwill, "goodwill", false, "the note is in addition to what later invoices refund")
+	c.MarkFlagsMutuallyExclusive("usage", "goodwill")
 	c.Flags().StringVar(&b.Series, "series", "", "number prefix (default "+kind.CreditSeries+")")
 	return c
 }

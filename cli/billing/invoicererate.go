@@ -53,9 +53,12 @@ low.`,
 	return cmdenv.NoDiscovery(c)
 }
 
+// rerateReason names a correction of prices. Its credit note overlaps a later refund by an unknown
+// part, so it is neither for usage nor for goodwill.
+const rerateReason = "corrected prices"
+
 // printCorrection prints the differences and the command that settles them.
 func printCorrection(env *cmdenv.Env, number string, r *invoicing.Correction) error {
-	const reason = "corrected prices"
 	v := rerateView{Invoice: number, Book: r.BookSHA256, Changes: r.Changes, Credit: r.Credit}
 	number = cmp.Or(number, "NUMBER")
 	for _, c := range r.Changes {
@@ -64,10 +67,10 @@ func printCorrection(env *cmdenv.Env, number string, r *invoicing.Correction) er
 		}
 	}
 	if r.Credit != "" {
-		env.Infof("to refund the difference: creto invoice credit %s --amount %s --reason '%s'", number, r.Credit, reason)
+		env.Infof("to refund the difference: creto invoice credit %s --amount %s --reason '%s'", number, r.Credit, rerateReason)
 	}
 	if r.Charge != "" {
-		v.Add = fmt.Sprintf("%s of %s=%s", reason, number, r.Charge)
+		v.Add = fmt.Sprintf("%s of %s=%s", rerateReason, number, r.Charge)
 		env.Infof("to bill the difference on the next invoice: creto invoice make --customer CUSTOMER --add '%s'", v.Add)
 	}
 	return env.PrintObject(v)

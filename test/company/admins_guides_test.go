@@ -163,7 +163,7 @@ func adminGuides(t *testing.T, c *company, deputy *person, payments *stripe.Serv
 	change("subscription create acme max --start 2025-03-01", "|Start|2025-03-01 00:00:00 UTC|")
 	run("invoice run --period 2025-03 --book boxes --out drafts")
 	change("invoice run --period 2025-03 --book boxes --customer acme --issue --tax VAT=19 --out invoices", "Issue the invoice", "|Document / VAT 19%|18.81 USD|", "117.81 USD")
-	change("invoice credit INV-000001 --amount 4.20 --reason goodwill", "|Amount|4.20 USD|")
+	change("invoice credit INV-000001 --amount 4.20 --goodwill --reason outage", "|Amount|4.20 USD|")
 	run("ledger trust --out trust.txt")
 	run("invoice verify invoices/INV-000001.json --trust trust.txt")
 	change("invoice pay INV-000001")

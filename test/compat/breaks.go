@@ -35,6 +35,9 @@ var Breaks = []Break{
 		Report:    "creto invoice verify --book: got {Shorthand: Type:stringArray Default:}, want {Shorthand: Type:string Default:}",
 	},
 	{Changelog: "`--at-time-of-use` is gone", Test: "TestCommandsAndFlags", Report: "creto usage cost --at-time-of-use: removed"},
+	script(creditKinds, "bill.txt", "--amount 0.40 --reason", "--amount 0.40 --goodwill --reason"),
+	script(creditKinds, "bill.txt", "--amount 49.61 --reason", "--amount 49.61 --goodwill --reason"),
+	script(creditKinds, "billnames.txt", "--amount 1 --reason", "--amount 1 --goodwill --reason"),
 	script(bookKinds, "price_mark.txt", "id: sales\n", "id: sales\nkind: sales\n"),
 	script(bookKinds, "price_mark.txt", "! exec creto usage cost\n", ""),
 	script(bookKinds, "price_mark.txt", "exec creto price mark sales --sales --as dev-approver\nstderr 'a second person'\n! exec creto price mark sales --sales --as dev-approver\nstderr 'already proposed'\nexec creto price mark sales --sales --as dev-owner -o json\nstdout '\"sales\": *true'\nexec creto price mark sales --sales --as dev-owner\n", ""),
@@ -357,6 +360,7 @@ const (
 	reportedGone  = "`Cost.reported` is gone"
 	restating     = "`invoice make --adjust` and `invoice rerate --payers` are gone"
 	pauseProrates = "`subscription pause` and `resume` prorate,"
+	creditKinds   = "`invoice credit` needs `--usage` or `--goodwill`."
 	lastTaxes     = "keep the tax rates of the customer's last invoice"
 
 	newTenants   = "New tenants are strict"
