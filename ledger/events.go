@@ -449,11 +449,11 @@ func (a *apply) sequence(ts *tenantState, in *incoming, rkey []byte, d Decision,
 		leaf.Assurance, leaf.Token = verify.AssuranceGateway, g.Token
 	}
 	if d.Outcome == verify.OutcomeAccepted {
-		leaf.Quantities, leaf.Reverses, leaf.Lease = d.Quantities, d.Reverses, d.Lease
+		leaf.Quantities, leaf.Reverses, leaf.Lease, leaf.Imported = d.Quantities, d.Reverses, d.Lease, d.Imported
 		if err := leaf.Check(); err != nil {
 			// What the handler took from the body cannot stand in a leaf: the event is at fault, not the node.
 			d = Decision{Outcome: verify.OutcomeInvalid}
-			leaf.Quantities, leaf.Reverses, leaf.Lease = nil, nil, nil
+			leaf.Quantities, leaf.Reverses, leaf.Lease, leaf.Imported = nil, nil, nil, false
 		}
 	}
 	if len(d.Detail) > MaxDetail {

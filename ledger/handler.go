@@ -120,6 +120,7 @@ type Decision struct {
 	Quantities []verify.Quantity // ascending by meter
 	Lease      *verify.LeaseRef
 	Reverses   *uint64 // a leaf that still stands, as View.Leaf tells
+	Imported   bool    // see verify.Leaf; only from level.ImportedRepeats
 	// EraseAddenda are the indices of leaves whose addenda and record keys are deleted (identity and admin kinds, and see Kind.Transient).
 	EraseAddenda []uint64
 	// SetRoles replaces the roles of identities of the tenant. Only [DelegableRoles] are allowed.

@@ -1,23 +1,22 @@
 package meter
 
 import (
-	"bytes"
 	"encoding/binary"
 	"maps"
 	"slices"
-	"strconv"
 
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/canon"
 )
 
 // The tables of imported usage. Their rows outlive pruned leaves, so an event is never imported
 // twice and a query can tell that events are missing.
 const (
-	TableImportKey   ledger.Table = 0x80 // key of the event → leaf index; leaf index → that of a live event that repeats it
+	TableImportKey   ledger.Table = 0x80 // key of the event → leaf index; see also repeat.go
 	TableImportTime  ledger.Table = 0x81 // quantity ‖ 0 ‖ event time ‖ leaf index; also under the empty quantity
 	TableImportUsage ledger.Table = 0x82 // as TableUsage, by the hour of the event time
 )
@@ -38,11 +37,18 @@ func (m *Meter) decideImport(v ledger.View, ev *ledger.Event, at ledger.Stamp) l
 	if err != nil {
 		return refuseBody(err)
 	}
+	pairs := v.Active() >= level.ImportedRepeats
+	if !pairs && (b.Compared != 0 || b.Sourceless) {
+		return refuseBody(&canon.Error{Code: canon.UnknownField})
+	}
 	if b.Time > at.Time {
 		return refuse(verify.OutcomeInvalid, "the event's time is in the future")
 	}
 	if _, ok := v.Get(TableImportKey, b.Key[:]); ok {
 		return refuse(verify.OutcomeExists, "an event with this key was already imported")
+	}
+	if late, ok := readImportIndex(v, lateKey(ev.Account, b.Time)); ok && late >= b.Compared {
+		return refuse(verify.OutcomeConflict, "live usage of the same account and day has arrived since the file was compared; import the file again")
 	}
 	c := m.charges(v, ledger.Stamp{Time: b.Time})
 	defer c.recycle()
@@ -51,16 +57,25 @@ func (m *Meter) decideImport(v ledger.View, ev *ledger.Event, at ledger.Stamp) l
 	}
 	index := v.NextIndex()
 	writes := []ledger.Write{
-		{Table: TableImportKey, Key: b.Key[:], Value: binary.BigEndian.AppendUint64([]byte{rowVersion}, index)},
+		{Table: TableImportKey, Key: b.Key[:], Value: indexRow(index)},
 		{Table: TableImportTime, Key: importKey("", b.Time, index), Value: []byte{rowVersion}},
 	}
-	var quantities []verify.Quantity
-	for _, name := range slices.Sorted(maps.Keys(b.Quantities)) {
-		quantities = append(quantities, verify.Quantity{Meter: name, N: b.Quantities[name]})
-		writes = append(writes, ledger.Write{Table: TableImportTime, Key: importKey(name, b.Time, index), Value: []byte{rowVersion}})
+	if pairs {
+		writes = append(writes, unpairedRow(ev.Account, b, index))
+	}
+	quantities := sortedQuantities(b)
+	for _, q := range quantities {
+		writes = append(writes, ledger.Write{Table: TableImportTime, Key: importKey(q.Meter, b.Time, index), Value: []byte{rowVersion}})
 	}
 	writes, _ = c.countIn(TableImportUsage, writes, ev.Account, ev.Agent, ev.Link, quantities, true) // facts are never refused
 	return ledger.Decision{Writes: writes}
+}
+
+func sortedQuantities(b *kind.ImportBody) (list []verify.Quantity) {
+	for _, name := range slices.Sorted(maps.Keys(b.Quantities)) {
+		list = append(list, verify.Quantity{Meter: name, N: b.Quantities[name]})
+	}
+	return list
 }
 
 // ScanImports calls fn with the leaves of the imported events in [from, to), in order of event
@@ -78,10 +93,7 @@ func LookupImport(v ledger.View, key nhi.Digest) (index uint64, ok bool) {
 	return readImportIndex(v, key[:])
 }
 
-// RepeatOf returns the last live event that repeats the import at an index.
-func RepeatOf(v ledger.View, imported uint64) (index uint64, ok bool) {
-	return readImportIndex(v, binary.BigEndian.AppendUint64(nil, imported))
-}
+func indexRow(index uint64) []byte { return binary.BigEndian.AppendUint64([]byte{rowVersion}, index) }
 
 func readImportIndex(v ledger.View, key []byte) (uint64, bool) {
 	row, ok := v.Get(TableImportKey, key)
@@ -89,30 +101,4 @@ func readImportIndex(v ledger.View, key []byte) (uint64, bool) {
 		return 0, false
 	}
 	return binary.BigEndian.Uint64(row[1:]), true
-}
-
-func mayRepeat(ev *ledger.Event) bool {
-	return ev.Gateway != nil && bytes.Contains(ev.Body, []byte(kind.DimImported))
-}
-
-// noteRepeat appends the row for RepeatOf, if a node has given an event kind.DimImported.
-func noteRepeat(writes []ledger.Write, v ledger.View, ev *ledger.Event) []ledger.Write {
-	if !mayRepeat(ev) || v.Active() < level.ImportedRepeats {
-		return writes
-	}
-	var marker string
-	if b, err := kind.DecodeExternalUsageBody(ev.Body); err == nil && ev.Kind == kind.ExternalUsage {
-		marker = b.Dims[kind.DimImported]
-	} else if b, err := kind.DecodeUsageBody(ev.Body); err == nil {
-		if i := slices.IndexFunc(b.Dims, func(d kind.Dim) bool { return d.Name == kind.DimImported }); i >= 0 {
-			marker = b.Dims[i].Value
-		}
-	}
-	imported, err := strconv.ParseUint(marker, 10, 64)
-	if err != nil {
-		return writes
-	}
-	return append(writes, ledger.Write{
-		Table: TableImportKey, Key: binary.BigEndian.AppendUint64(nil, imported), Value: binary.BigEndian.AppendUint64([]byte{rowVersion}, v.NextIndex()),
-	})
 }

@@ -20,6 +20,10 @@ const (
 // Meter decides the meter's events. It holds nothing but a bounded cache of time-zone rules, so every Meter decides alike.
 // It is safe for concurrent use.
 type Meter struct {
+	// SamePayer reports whether an account still has the payer that it had at an index. It is nil in a
+	// ledger without customers.
+	SamePayer func(v ledger.View, account nhi.ID, index uint64) bool
+
 	zones zoneCache
 }
 

@@ -31,6 +31,9 @@ type tally struct {
 	accepted []counter         // c.counters after the last accepted event
 	deciding []verify.Quantity // of the last event that Decide has accepted
 	sums     []cellSum         // ascending by meter
+
+	decidingLate ledger.Write   // its lateRow, if it is late
+	late         []ledger.Write // the last one of each day
 }
 
 // cellSum is what a run of events adds to each of its cells.
@@ -39,11 +42,16 @@ type cellSum struct {
 	events uint64
 }
 
-func (*tally) Holds(t ledger.Table) bool { return t == TableCounter || t == TableUsage }
+func (*tally) Holds(t ledger.Table) bool {
+	return t == TableCounter || t == TableUsage || t == TableImportKey
+}
 
 func (t *tally) Decide(ev *ledger.Event, at ledger.Stamp) (d ledger.Decision, ok bool) {
 	b, err := kind.ReadUsageBody(ev.Body)
-	if err != nil || b.Lease != 0 || mayRepeat(ev) || t.c == nil && !t.open(ev, at, b.Happened) {
+	if err != nil || b.Lease != 0 || t.c == nil && !t.open(ev, at, b.Happened) {
+		return d, false
+	}
+	if _, repeats := repeatedImport(t.v, ev, at, ev.Account, b.Quantities); repeats {
 		return d, false
 	}
 	c := t.c
@@ -65,7 +73,10 @@ func (t *tally) Decide(ev *ledger.Event, at ledger.Stamp) (d ledger.Decision, ok
 			return d, false
 		}
 	}
-	t.deciding = b.Quantities
+	t.deciding, t.decidingLate = b.Quantities, ledger.Write{}
+	if isLate(t.v, ev, at) {
+		t.decidingLate = lateRow(t.v, ev, ev.Account)
+	}
 	return ledger.Decision{Quantities: b.Quantities, Detail: encodeUsageDetail(detail)}, true
 }
 
@@ -111,6 +122,9 @@ func (t *tally) cellsHave(meter string) bool {
 
 func (t *tally) Count() {
 	t.accepted = append(t.accepted[:0], t.c.counters...)
+	if row := t.decidingLate; row.Key != nil {
+		t.late = append(slices.DeleteFunc(t.late, func(w ledger.Write) bool { return slices.Equal(w.Key, row.Key) }), row)
+	}
 	for _, q := range t.deciding {
 		i, summed := t.find(q.Meter)
 		if !summed {
@@ -133,5 +147,5 @@ func (t *tally) End() []ledger.Write {
 		}
 		writes = append(writes, ledger.Write{Table: TableUsage, Key: key, Value: value})
 	}
-	return writes
+	return append(writes, t.late...)
 }

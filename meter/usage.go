@@ -62,7 +62,8 @@ func (m *Meter) Use(v ledger.View, ev *ledger.Event, at ledger.Stamp, account nh
 	if d.Writes, r = c.finish(account, ev.Agent, ev.Link, qs, happened); r != nil {
 		return r.Decision()
 	}
-	d.Writes, d.Detail = noteRepeat(d.Writes, v, ev), encodeUsageDetail(detail)
+	d.Detail = encodeUsageDetail(detail)
+	m.pairWithImport(&d, v, ev, at, account)
 	return d
 }
 

@@ -243,8 +243,9 @@ func ruledUses(out []use, meters []*meterOf, leaf *verify.Leaf, e said) (_ []use
 			out, accounted = append(out, use{m.def.Name, nil, aggregate.Sample{N: max(s.N, 1)}}), append(accounted, m.def.Name)
 			continue
 		}
-		if m.rule.HasImported(dims) {
-			accounted = append(accounted, m.rule.Quantity)
+		if m.rule.HasImported(leaf) {
+			accounted = append(accounted, m.def.Name, m.rule.Quantity)
+			continue
 		}
 		// What its own definition holds back is free by intent. A quantity of another name may still want a price.
 		if accounted = append(accounted, m.def.Name); !m.rule.Read(&s, dims) {

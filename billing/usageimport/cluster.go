@@ -16,6 +16,7 @@ import (
 	"github.com/creto-systems/creto/billing/pricebook"
 	"github.com/creto-systems/creto/billing/priced"
 	"github.com/creto-systems/creto/internal/paging"
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/catalog"
 	"github.com/creto-systems/creto/meter/dimension"
@@ -27,6 +28,9 @@ import (
 )
 
 const pageSize = 1000
+
+// ErrLevel means that the cluster would count an event twice if it also arrived live.
+var ErrLevel = fmt.Errorf("importing usage needs feature level %d to count an event once if it also arrives live", level.ImportedRepeats)
 
 // Cluster is the tenant that an import goes to.
 type Cluster struct {
@@ -49,6 +53,9 @@ func (c *Cluster) mapping(ctx context.Context) (cfg ingest.Config, now int64, er
 	tenant, err := withTimeout(c, cretov1.NewIdentityServiceClient(c.Conn).GetTenant)(ctx, &cretov1.GetTenantRequest{Tenant: c.Tenant[:]})
 	if err != nil {
 		return cfg, 0, err
+	}
+	if active := tenant.GetActiveLevel(); active < level.ImportedRepeats {
+		return cfg, 0, fmt.Errorf("%w, and the cluster is at level %d", ErrLevel, active)
 	}
 	rpc := cretov1.NewCatalogServiceClient(c.Conn)
 	var defined []catalog.Definition

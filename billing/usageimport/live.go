@@ -24,34 +24,49 @@ const maxLiveIDs = 1 << 20
 
 // liveMatcher finds the records of a file among live events.
 type liveMatcher struct {
-	*builder
-	tenant nhi.ID
+	cluster    *Cluster
+	byKey      map[nhi.Digest]*record
+	byTime     map[int64][]*record
+	quantities map[string]bool // that any record has
 	// ids are the request IDs of live events, by their sender. Each derives from the sender and the key.
 	ids     map[nhi.ID]map[[16]byte]bool
 	waiting int
-	// sourceless has the records whose key no live event can have, by their time.
-	sourceless map[int64][]*record
+	found   int
+
+	compared   uint64 // the size of the log that has been read
+	comparedAt int64  // the cluster's time at that size
 }
 
-// skipLive marks the records that the cluster has received live.
-func (b *builder) skipLive(ctx context.Context, c *Cluster) error {
-	if !slices.ContainsFunc(b.records, func(r *record) bool { return !r.done }) {
+func (b *builder) newLiveMatcher(c *Cluster) *liveMatcher {
+	m := &liveMatcher{cluster: c, byKey: b.byKey, byTime: make(map[int64][]*record), quantities: b.quantities, ids: make(map[nhi.ID]map[[16]byte]bool)}
+	for _, r := range b.records {
+		if !r.done {
+			m.byTime[r.time] = append(m.byTime[r.time], r)
+		}
+	}
+	return m
+}
+
+// skipLive marks the records that the cluster has received live since the last call.
+func (p *Plan) skipLive(ctx context.Context) error {
+	m, c := p.live, p.live.cluster
+	if len(m.byTime) == 0 {
 		return nil
 	}
-	m := &liveMatcher{builder: b, tenant: c.Tenant, ids: make(map[nhi.ID]map[[16]byte]bool), sourceless: make(map[int64][]*record)}
-	for _, r := range b.records {
-		if r.sourceless && !r.done {
-			m.sourceless[r.time] = append(m.sourceless[r.time], r)
-		}
+	list := withTimeout(c, cretov1.NewEventServiceClient(c.Conn).ListEvents)
+	head, err := list(ctx, &cretov1.ListEventsRequest{Tenant: c.Tenant[:], Filter: &cretov1.EventFilter{Kind: kind.ImportUsage}, PageSize: 1, NewestFirst: true})
+	if err != nil {
+		return fmt.Errorf("compare %s with the events that were received live: %w", p.name, err)
 	}
+	size := head.GetRead().GetTreeSize()
 	for _, name := range []string{kind.Usage, kind.ExternalUsage} {
 		req := &cretov1.ListEventsRequest{
-			Tenant: c.Tenant[:], Filter: &cretov1.EventFilter{Kind: name, Outcome: verify.OutcomeAccepted.String()},
-			PageSize: pageSize, WithPayload: len(m.sourceless) > 0, WithoutSignatures: true,
+			Tenant: c.Tenant[:], Filter: &cretov1.EventFilter{Kind: name, Outcome: verify.OutcomeAccepted.String(), FromIndex: m.compared, ToIndex: size},
+			PageSize: pageSize, WithPayload: true, WithoutSignatures: true,
 		}
-		for view, err := range paging.Items(ctx, withTimeout(c, cretov1.NewEventServiceClient(c.Conn).ListEvents), req, (*cretov1.ListEventsResponse).GetEvents) {
+		for view, err := range paging.Items(ctx, list, req, (*cretov1.ListEventsResponse).GetEvents) {
 			if err != nil {
-				return fmt.Errorf("compare %s with the events that were received live: %w", b.name, err)
+				return fmt.Errorf("compare %s with the events that were received live: %w", p.name, err)
 			}
 			if err := m.add(view); err != nil {
 				return fmt.Errorf("read event %d: %w", view.GetIndex(), err)
@@ -59,6 +74,8 @@ func (b *builder) skipLive(ctx context.Context, c *Cluster) error {
 		}
 	}
 	m.matchIDs()
+	p.Duplicates, m.found = p.Duplicates+m.found, 0
+	m.compared, m.comparedAt = size, head.GetRead().GetTimeNs()
 	return nil
 }
 
@@ -74,7 +91,7 @@ func (m *liveMatcher) add(view *cretov1.EventView) error {
 	if m.waiting++; m.waiting == maxLiveIDs {
 		m.matchIDs()
 	}
-	if len(m.sourceless) == 0 {
+	if leaf.Imported { // it is the copy of an earlier import
 		return nil
 	}
 	return m.matchContent(leaf, view.GetPayload())
@@ -88,7 +105,7 @@ func (m *liveMatcher) matchIDs() {
 		}
 		text := hex.EncodeToString(key[:])
 		for sender, ids := range m.ids {
-			if ids[edge.TokenEventID(m.tenant, sender, text)] {
+			if ids[edge.TokenEventID(m.cluster.Tenant, sender, text)] {
 				m.markLive(r)
 				break
 			}
@@ -98,10 +115,11 @@ func (m *liveMatcher) matchIDs() {
 	m.waiting = 0
 }
 
-// matchContent marks one record without a source that has a live event's time, subject, amounts and dimensions.
+// matchContent marks one record that has a live event's time, subject, amounts and dimensions, unless
+// both have a key. An event that its sender has signed has none.
 func (m *liveMatcher) matchContent(leaf *verify.Leaf, payload []byte) error {
 	ev, err := nhi.DecodeEvent(payload)
-	if err != nil || len(m.sourceless[ev.ClientTime]) == 0 {
+	if err != nil || len(m.byTime[ev.ClientTime]) == 0 {
 		return err
 	}
 	var external nhi.Digest
@@ -124,9 +142,9 @@ func (m *liveMatcher) matchContent(leaf *verify.Leaf, payload []byte) error {
 			dims[d.Name] = d.Value
 		}
 	}
-	for _, r := range m.sourceless[ev.ClientTime] {
-		sameSubject := leaf.Kind == kind.Usage && leaf.Account == r.account || external == kind.External(m.tenant, r.subject.sort, r.subject.id)
-		if r.done || !sameSubject {
+	for _, r := range m.byTime[ev.ClientTime] {
+		sameSubject := leaf.Kind == kind.Usage && leaf.Account == r.account || external == kind.External(m.cluster.Tenant, r.subject.sort, r.subject.id)
+		if r.done || !sameSubject || !r.sourceless && ev.Gateway != nil {
 			continue
 		}
 		body, err := kind.DecodeImportBody(r.body)
@@ -143,5 +161,5 @@ func (m *liveMatcher) matchContent(leaf *verify.Leaf, payload []byte) error {
 
 func (m *liveMatcher) markLive(r *record) {
 	r.done = true
-	m.Duplicates++
+	m.found++
 }

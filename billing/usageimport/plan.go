@@ -56,6 +56,7 @@ type Plan struct {
 
 	name    string
 	records []*record // the new events, in file order
+	live    *liveMatcher
 }
 
 // New returns how many events are still to be imported.
@@ -95,7 +96,8 @@ func Prepare(ctx context.Context, c *Cluster, name string, r io.Reader, o Option
 	if err := c.eachImport(ctx, b.compare); err != nil {
 		return nil, err
 	}
-	if err := b.skipLive(ctx, c); err != nil {
+	b.live = b.newLiveMatcher(c)
+	if err := b.skipLive(ctx); err != nil {
 		return nil, err
 	}
 	plan := b.finish()

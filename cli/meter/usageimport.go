@@ -106,7 +106,7 @@ func runImport(ctx context.Context, env *cmdenv.Env, path string, o *importOptio
 		if !o.dryRun {
 			bar := env.Progress("importing", "events")
 			err = w.Together(func() (err error) {
-				imported, err = plan.Send(ctx, w.Agent, env.Settings.Timeout, bar.Set)
+				imported, err = plan.Send(ctx, w.Agent, bar.Set)
 				return err
 			})
 			bar.Done()
@@ -134,6 +134,8 @@ func runImport(ctx context.Context, env *cmdenv.Env, path string, o *importOptio
 func explainImport(err error) error {
 	_, inFile := errors.AsType[*textfile.Error](err)
 	switch {
+	case errors.Is(err, usageimport.ErrLevel):
+		return exit.LocalError(err, "upgrade every node, and run `creto cluster finalize`")
 	case errors.Is(err, usageimport.ErrUnknownSubject):
 		return exit.LocalError(err, "check the name with `creto account list`, create the customer or subscription with --external-id, or pass --skip-unknown")
 	case errors.Is(err, usageimport.ErrMissingProperty):

@@ -221,7 +221,7 @@ const (
 	AmountUnits = V9 // the APIs refuse an amount without a unit for a meter with a scale; Apply does not change
 
 	BookKinds       = V9 // a tenant's second price book is approved only with a kind
-	ImportedRepeats = V9 // a live event says which import it repeats
+	ImportedRepeats = V9 // Apply pairs a live event with the import that it repeats
 
 	FinalSaves = V9 // samples renew the lease of an ending run while its node saves the work
 

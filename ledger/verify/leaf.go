@@ -52,7 +52,8 @@ type Leaf struct {
 	Lease      *LeaseRef    `cbor:"21,keyasint,omitempty"`
 	Decision   nhi.Digest   `cbor:"22,keyasint,omitzero"` // digest of the policy decision
 	Assurance  Assurance    `cbor:"23,keyasint,omitempty"`
-	Token      nhi.Digest   `cbor:"24,keyasint,omitzero"` // SHA-256 of the token of the caller for whom a gateway signed
+	Token      nhi.Digest   `cbor:"24,keyasint,omitzero"`  // SHA-256 of the token of the caller for whom a gateway signed
+	Imported   bool         `cbor:"25,keyasint,omitempty"` // the usage repeats an earlier import for the same payer
 }
 
 // Quality says how far the commit time of a leaf can be relied on.

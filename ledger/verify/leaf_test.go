@@ -26,7 +26,7 @@ func fullLeaf() *Leaf {
 		Quantities: []Quantity{{Meter: "a", N: 0}, {Meter: "input_tokens", N: math.MaxUint64}, {Meter: "z/9", N: 24}},
 		Epochs:     Epochs{Policy: 8, Entities: 900, Revocation: 70000}, Addenda: []nhi.Digest{{}, {9}},
 		Cause: &Cause{Kind: CauseEvent, Index: 5, Ref: []byte("ref")}, Account: nhi.ID{10}, Reverses: &rev,
-		Lease: &LeaseRef{ID: 11, From: 12, To: 1300}, Decision: nhi.Digest{14}, Assurance: AssuranceGateway, Token: nhi.Digest{15},
+		Lease: &LeaseRef{ID: 11, From: 12, To: 1300}, Decision: nhi.Digest{14}, Assurance: AssuranceGateway, Token: nhi.Digest{15}, Imported: true,
 	}
 }
 
@@ -67,7 +67,7 @@ func variants() []*Leaf {
 		case 14:
 			l.Lease, l.Reverses = nil, nil
 		case 15:
-			l.Decision, l.Assurance, l.Token = nhi.Digest{}, 0, nhi.Digest{}
+			l.Decision, l.Assurance, l.Token, l.Imported = nhi.Digest{}, 0, nhi.Digest{}, false
 		}
 		out = append(out, l)
 	}

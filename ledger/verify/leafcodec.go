@@ -101,6 +101,9 @@ func (l *Leaf) AppendTo(dst []byte) ([]byte, error) {
 	if l.Token != (nhi.Digest{}) {
 		out = canon.AppendBytes(canon.AppendUint(out, 24), l.Token[:])
 	}
+	if l.Imported {
+		out = canon.AppendBool(canon.AppendUint(out, 25), true)
+	}
 	if n := len(out) - len(dst); n > MaxLeafSize {
 		return dst, &FieldError{"leaf", "", fmt.Sprintf("takes %d bytes, more than %d", n, MaxLeafSize)}
 	}
@@ -114,7 +117,7 @@ func (l *Leaf) fieldCount() int {
 		l.Agent != nhi.ID{}, l.Link != nhi.LinkID{}, l.Seq != nhi.Seq{}, l.ID != [16]byte{}, l.Payload != nhi.Digest{},
 		l.Signature != nhi.Digest{}, len(l.Quantities) > 0, l.Epochs != Epochs{}, len(l.Addenda) > 0, l.Cause != nil,
 		l.Account != nhi.ID{}, l.Reverses != nil, l.Lease != nil, l.Decision != nhi.Digest{}, l.Assurance != 0,
-		l.Token != nhi.Digest{},
+		l.Token != nhi.Digest{}, l.Imported,
 	} {
 		if present {
 			n++
@@ -223,7 +226,7 @@ func (l *Leaf) Decode(b []byte) error {
 	*l = Leaf{Quantities: quantities, Addenda: addenda}
 	r := newReader(b)
 	var seen uint32
-	for f := r.fields(24); ; {
+	for f := r.fields(25); ; {
 		k, ok := f.key()
 		if !ok {
 			break
@@ -289,6 +292,10 @@ func (l *Leaf) Decode(b []byte) error {
 			}
 		case 24:
 			r.nonzero(l.Token[:])
+		case 25:
+			if l.Imported, _ = r.Bool(); !l.Imported {
+				r.fail(errNotCanonical)
+			}
 		default:
 			r.fail(errUnknownKey)
 		}

@@ -1,6 +1,9 @@
 package aggregate
 
-import "github.com/creto-systems/creto/meter/kind"
+import (
+	"github.com/creto-systems/creto/ledger/verify"
+	"github.com/creto-systems/creto/meter/kind"
+)
 
 // TakesImports reports whether the meter counts imported usage.
 func (r *Rule) TakesImports() bool { return r.Takes(kind.Usage) || r.Takes(kind.ExternalUsage) }
@@ -14,6 +17,5 @@ func (r *Rule) Imported(index uint64, b *kind.ImportBody) (Sample, bool) {
 }
 
 // HasImported reports whether the meter's level already has a live event, through its import.
-func (r *Rule) HasImported(dims map[string]string) bool {
-	return r.Recurring && dims[kind.DimImported] != ""
-}
+// Invoices have billed that level since the import, so the meter keeps the import.
+func (r *Rule) HasImported(l *verify.Leaf) bool { return r.Recurring && l.Imported }

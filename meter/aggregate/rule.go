@@ -86,7 +86,7 @@ func (r *Rule) Read(s *Sample, dims map[string]string) bool {
 			s.N, s.Negative = n, true
 		}
 	}
-	return Passes(dims, r.Filters) && (r.Key == "" || s.Key != "") && !r.HasImported(dims)
+	return Passes(dims, r.Filters) && (r.Key == "" || s.Key != "")
 }
 
 // SetEventTime orders a sample by its event's ClientTime if the rule asks for that. 0 means that

@@ -65,7 +65,7 @@ func partsOf(e *ledger.StoredEvent, r *aggregate.Rule, see func(dims map[string]
 		if ok {
 			see(dims)
 		}
-		if r.SetEventTime(&s, sent); ok && r.Read(&s, dims) {
+		if r.SetEventTime(&s, sent); ok && r.Read(&s, dims) && !r.HasImported(leaf) {
 			parts = append(parts, Part{s, dims})
 		}
 	}

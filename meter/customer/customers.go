@@ -20,7 +20,10 @@ type Customers struct{ meter *meter.Meter }
 var _ ledger.Handler = (*Customers)(nil)
 
 // New returns Customers that charge what they find an account for through m.
-func New(m *meter.Meter) *Customers { return &Customers{meter: m} }
+func New(m *meter.Meter) *Customers {
+	m.SamePayer = samePayer
+	return &Customers{meter: m}
+}
 
 // Kinds returns the kinds it decides, for the ledger's table.
 func (c *Customers) Kinds() []ledger.Kind {

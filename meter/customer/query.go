@@ -61,6 +61,12 @@ func PayerOf(v ledger.View, account nhi.ID, index uint64) (Payer, bool) {
 	return t.Payer, !t.Customer.IsZero()
 }
 
+func samePayer(v ledger.View, account nhi.ID, index uint64) bool {
+	then, _ := PayerOf(v, account, index)
+	now, _ := PayerOf(v, account, versions.Latest)
+	return then.Customer == now.Customer
+}
+
 // Tenure says who pays for something at an index, nobody if Customer is zero, and since which leaf nothing has changed that.
 type Tenure struct {
 	Payer

@@ -2,6 +2,7 @@ package kind
 
 import (
 	"fmt"
+	"time"
 
 	"github.com/creto-systems/creto/nhi"
 )
@@ -9,9 +10,12 @@ import (
 // ImportUsage is the kind of events that bring usage history from another system.
 const ImportUsage = "usage.import"
 
-// DimImported is the dimension that a node adds to a live event that was imported before. Its value is
-// the index of the import. The live event is billed, and takes the import's place in meter queries.
-// Only a recurring meter keeps the import instead, because invoices have billed its level since then.
+// LateAfter is the delay from which a live event is compared with imports. An importer waits until
+// its events are that old, so every live copy is either in the log already or late.
+const LateAfter = time.Minute
+
+// DimImported is the dimension by which a node names the index of the import that has a live event's
+// ID. Apply cannot look that up, because it has only a hash of the ID.
 const DimImported = "creto.imported"
 
 // ImportBody is the body of `usage.import`: one past event of the account that the event is for.
@@ -25,6 +29,11 @@ type ImportBody struct {
 	Time       int64             `cbor:"2,keyasint"` // of the original event, Unix ns; not after the commit time
 	Quantities map[string]uint64 `cbor:"3,keyasint"` // by meter, at the scale in force at this leaf
 	Dims       map[string]string `cbor:"4,keyasint,omitempty"`
+
+	// Compared is the size of the log up to which the importer has found no live copy. From feature level 9 on.
+	Compared uint64 `cbor:"5,keyasint,omitempty"`
+	// Sourceless means that a live copy can have any key. From feature level 9 on.
+	Sourceless bool `cbor:"6,keyasint,omitempty"`
 }
 
 // Encode returns the canonical body.

@@ -14,13 +14,12 @@ import (
 	"github.com/creto-systems/creto/meter/dimension"
 	"github.com/creto-systems/creto/meter/ingest"
 	"github.com/creto-systems/creto/meter/kind"
-	"github.com/creto-systems/creto/meter/versions"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
 // This file recognizes a live event that was imported before. Only the node that receives an event
-// has its ID, so the node marks the event with kind.DimImported.
+// has its ID, so the node marks the event with kind.DimImported. Apply compares other events by content.
 
 // importView reads the state of a tenant that has imports. It is nil for other tenants.
 type importView func(fn func(ledger.View) error) error
@@ -87,7 +86,7 @@ func decodeKey(text string) []nhi.Digest {
 	return nil
 }
 
-// repeats reports whether the import at an index stands, and has an event's payer, amounts and
+// repeats reports whether the import at an index stands, and has an event's account, amounts and
 // dimensions. An import of anything else under its ID must not keep the event from being billed.
 func repeats(v ledger.View, index uint64, e *nhi.Event, u *cretov1.Usage, logged []kind.Dim) bool {
 	imported, ok := v.Leaf(index)
@@ -98,8 +97,6 @@ func repeats(v ledger.View, index uint64, e *nhi.Event, u *cretov1.Usage, logged
 	if b, err := kind.DecodeExternalUsageBody(e.Body); err == nil && e.Kind == kind.ExternalUsage {
 		account, _ = customer.AccountOf(v, b.External)
 	}
-	then, _ := customer.PayerOf(v, account, index)
-	now, _ := customer.PayerOf(v, account, versions.Latest)
 	quantities, dims := make(map[string]uint64), make(map[string]string)
 	for _, q := range u.GetQuantities() {
 		quantities[q.GetMeter()] = q.GetN()
@@ -108,5 +105,5 @@ func repeats(v ledger.View, index uint64, e *nhi.Event, u *cretov1.Usage, logged
 		dims[d.Name] = d.Value
 	}
 	b, err := kind.ReadImport(index, imported.Event)
-	return err == nil && imported.Account == account && then.Customer == now.Customer && maps.Equal(b.Quantities, quantities) && dimension.Agree(b.Dims, dims)
+	return err == nil && imported.Account == account && maps.Equal(b.Quantities, quantities) && dimension.Agree(b.Dims, dims)
 }

@@ -92,6 +92,7 @@ class Leaf:
     decision_digest: bytes | None
     assurance: int
     token: bytes | None
+    imported: bool = False
 
     @property
     def hash(self) -> bytes:
@@ -165,7 +166,10 @@ def parse_leaf(data: bytes) -> Leaf:
         decision_digest=f.opt_id(22, 32),
         assurance=f.opt_uint(23, 255),
         token=f.opt_id(24, 32),
+        imported=f.has(25),
     )
+    if leaf.imported and not f.boolean(25):
+        raise f.fail(25, "is present although false")
     f.done()
     return leaf
 
