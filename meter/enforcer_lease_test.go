@@ -162,6 +162,9 @@ func TestHolderRestoredFromABackup(t *testing.T) {
 				}
 				a.spend(l.e, 50)
 				tt.after(l)
+				if err := os.RemoveAll(l.path + ".spent"); err != nil { // the backup has only the journal
+					t.Fatal(err)
+				}
 				for n := range uint64(2) { // restored twice
 					if err := os.WriteFile(l.path, backup, 0o600); err != nil {
 						t.Fatal(err)

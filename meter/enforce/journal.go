@@ -38,7 +38,10 @@ type signed struct {
 }
 
 // journal is what a crash must not take away. Whoever has it open has its lock. All methods but open do nothing on a nil journal.
-type journal struct{ db *bbolt.DB }
+type journal struct {
+	db    *bbolt.DB
+	spent *spentFile
+}
 
 func openJournal(path, owner string) (*journal, error) {
 	db, err := bbolt.Open(path, 0o600, &bbolt.Options{Timeout: time.Second})
@@ -60,10 +63,39 @@ func openJournal(path, owner string) (*journal, error) {
 		}
 		return b.Put([]byte("name"), []byte(owner))
 	})
+	j := &journal{db: db}
+	if err == nil {
+		err = j.openSpent(path + spentSuffix)
+	}
 	if err != nil {
 		return nil, errors.Join(err, db.Close())
 	}
-	return &journal{db}, nil
+	return j, nil
+}
+
+// openSpent replaces the marks of an earlier run by its exact counts, if those have survived.
+func (j *journal) openSpent(path string) error {
+	boot := bootID()
+	counts, err := readSpent(path, boot)
+	if err != nil {
+		return err
+	}
+	err = j.update("keep counts", func(leases, _ *bbolt.Bucket) error {
+		for id, units := range counts {
+			var h held
+			if canon.Unmarshal(leases.Get(key(id)), &h) != nil {
+				continue // closed
+			}
+			if err := putLease(leases, id, held{h.Account, units}); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	if err == nil {
+		j.spent, err = createSpent(path, boot)
+	}
+	return err
 }
 
 func (j *journal) close() error {
@@ -108,7 +140,7 @@ func (j *journal) end(seq uint64, c *change) error {
 	if j == nil {
 		return nil
 	}
-	return j.update("keep answer", func(leases, requests *bbolt.Bucket) error {
+	err := j.update("keep answer", func(leases, requests *bbolt.Bucket) error {
 		for _, o := range c.opened {
 			if err := putLease(leases, o.lease.id, held{o.lease.account, o.lease.mark.Load()}); err != nil {
 				return err
@@ -121,6 +153,10 @@ func (j *journal) end(seq uint64, c *change) error {
 		}
 		return requests.Delete(key(seq))
 	})
+	if err == nil {
+		j.spent.update(c)
+	}
+	return err
 }
 
 func putLease(leases *bbolt.Bucket, id uint64, h held) error {

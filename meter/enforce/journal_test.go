@@ -2,6 +2,8 @@ package enforce
 
 import (
 	"context"
+	"errors"
+	"os"
 	"path/filepath"
 	"testing"
 
@@ -65,7 +67,7 @@ func TestRecoverClosesWhatIsStillOpen(t *testing.T) {
 	if _, err := j.begin([]Event{ev}, request); err != nil {
 		t.Fatal(err)
 	}
-	if err := j.close(); err != nil {
+	if err := errors.Join(j.close(), os.RemoveAll(path+spentSuffix)); err != nil { // the host has crashed
 		t.Fatal(err)
 	}
 	e, err := New(Config{Ledger: f, Journal: path, Owner: "me"})

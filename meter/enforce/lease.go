@@ -31,6 +31,8 @@ type lease struct {
 	granted  uint64
 	beyond   uint64 // what may be spent on top of it while the ledger is away; 0 = then nothing is taken after the deadline
 
+	count atomic.Pointer[spentCount] // nil without a spent file
+
 	spent    []atomic.Uint64  // by dimensions
 	few      [4]atomic.Uint64 // where it begins, unless there are many
 	returned atomic.Uint64    // held, not needed, and given back after the lease was retired
@@ -65,6 +67,7 @@ func (l *lease) take(n uint64, now int64, away bool) (total uint64, ok bool) {
 			return 0, false
 		}
 		if l.taken.CompareAndSwap(t, total) {
+			l.note(n)
 			if now-l.used.Load() > usedStep {
 				l.used.Store(now)
 			}
@@ -91,6 +94,7 @@ func (l *lease) limit(away bool) uint64 {
 
 // giveBack returns n units that were held. While the lease is open they can be taken again.
 func (l *lease) giveBack(n uint64) {
+	l.note(-n)
 	for {
 		t := l.taken.Load()
 		if t == retired {
@@ -124,6 +128,7 @@ func (l *lease) overrun(n uint64) (late uint64) {
 		return n
 	}
 	l.over.Add(n)
+	l.note(n)
 	return 0
 }
 
