@@ -111,26 +111,34 @@ func (o *OfflineLog) Continue(after uint64, voters []Server, command []byte) err
 	if last != after {
 		return fmt.Errorf("continue log: its last entry is %d, not %d", last, after)
 	}
-	current, err := o.wal.GetUint64(keyCurrentTerm)
+	return appendContinuation(o.wal, last, term, voters, command)
+}
+
+func configurationOf(voters []Server) (c raft.Configuration) {
+	for _, s := range voters {
+		c.Servers = append(c.Servers, raft.Server{ID: raft.ServerID(s.ID), Address: raft.ServerAddress(s.Addr), Suffrage: raft.Voter})
+	}
+	return c
+}
+
+// appendContinuation writes the entries of [OfflineLog.Continue] after the entry last of a term.
+func appendContinuation(wal *walStore, last, term uint64, voters []Server, command []byte) error {
+	current, err := wal.GetUint64(keyCurrentTerm)
 	if err != nil {
 		return fmt.Errorf("read term: %w", err)
 	}
 	// An entry that some lost leader has appended at the same index is of an older term.
 	term = max(term, current) + 1
-	var c raft.Configuration
-	for _, s := range voters {
-		c.Servers = append(c.Servers, raft.Server{ID: raft.ServerID(s.ID), Address: raft.ServerAddress(s.Addr), Suffrage: raft.Voter})
-	}
-	if err := o.wal.SetUint64(keyCurrentTerm, term); err != nil {
+	if err := wal.SetUint64(keyCurrentTerm, term); err != nil {
 		return fmt.Errorf("write term: %w", err)
 	}
 	if last == 0 {
-		if err := o.wal.SetUint64(keyBegins, last+2); err != nil {
+		if err := wal.SetUint64(keyBegins, last+2); err != nil {
 			return fmt.Errorf("write beginning of log: %w", err)
 		}
 	}
-	err = o.wal.StoreLogs([]*raft.Log{
-		{Index: last + 1, Term: term, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(c)},
+	err = wal.StoreLogs([]*raft.Log{
+		{Index: last + 1, Term: term, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(configurationOf(voters))},
 		{Index: last + 2, Term: term, Type: raft.LogCommand, Data: command},
 	})
 	if err != nil {

@@ -2,7 +2,6 @@ package server
 
 import (
 	"context"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"strings"
@@ -65,21 +64,7 @@ func (s backupSource) Ledger(ctx context.Context) (out backups.Ledger, err error
 	}
 	defer snap.Close()
 	out.ID, out.Level, out.HasTenant = snap.LedgerID(), snap.Active(), snap.Slots() > ledger.SystemSlot+1
-	system, err := snap.View(ledger.Tenant{Slot: ledger.SystemSlot})
-	if err != nil {
-		return out, err
-	}
-	err = ledger.Guard(func() error {
-		restore, ok := ledger.LastRestore(system)
-		if !ok {
-			restore, ok = ledger.UnrecordedRestore(system)
-		}
-		if ok {
-			out.Restore = hex.EncodeToString(restore.Statement[:4])
-			out.Restored, out.Resumed = time.Unix(0, restore.Prepared), time.Unix(0, max(restore.Prepared, restore.Resumed))
-		}
-		return nil
-	})
+	err = out.ReadRestore(snap)
 	return out, err
 }
 

@@ -127,13 +127,13 @@ func TestRecoveryRefusesALogBelowTheMark(t *testing.T) {
 	}{
 		"as it is":                       {nil, ""},
 		"an old log and state":           {map[string]string{"raft": old, datadir.StateDir: old}, "log is truncated"},
-		"an old log":                     {map[string]string{"raft": old}, "log is truncated"},
+		"an old log":                     {map[string]string{"raft": old}, ""},           // the only voter continues from its state
 		"an old state beside the log":    {map[string]string{datadir.StateDir: old}, ""}, // which has the rest
 		"marks of another history":       {map[string]string{datadir.LocalDir: filepath.Join(other, "node1")}, "but the node signed"},
 		"marks of its past, all of them": {map[string]string{"raft": old, datadir.StateDir: old, datadir.LocalDir: old}, ""},
 	} {
 		d := mix(t, node1, k.parts)
-		s, err := offline.PrepareRecovery(d, nil, time.Now())
+		s, _, err := offline.PrepareRecovery(t.Context(), d, nil, time.Now())
 		switch {
 		case k.want == "" && err != nil:
 			t.Errorf("%s: got %v", name, err)
@@ -144,7 +144,7 @@ func TestRecoveryRefusesALogBelowTheMark(t *testing.T) {
 		}
 	}
 	// The admins sign what the whole log says; what is finished is the short one.
-	st, err := offline.PrepareRecovery(node1, nil, time.Now())
+	st, _, err := offline.PrepareRecovery(t.Context(), node1, nil, time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}

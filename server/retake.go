@@ -224,7 +224,7 @@ func (s *Server) fetchAny(ctx context.Context) (*transfer.Manifest, string, erro
 		ids := s.book.nodes()
 		ids = slices.DeleteFunc(ids, func(id nhi.ID) bool { return id == s.identity.ID })
 		if len(ids) == 0 {
-			return nil, "", fmt.Errorf("%w: list the other nodes under peers in %s; if this is the only node, follow docs/runbooks/restore.md", errNoAddress, datadir.ConfigFile)
+			return nil, "", fmt.Errorf("%w: list the other nodes under peers in %s; if this is the only node, follow docs/runbooks/log-damaged.md#one-host", errNoAddress, datadir.ConfigFile)
 		}
 		m, from, errs, final := askEach(ids, func(id nhi.ID) (*transfer.Manifest, error) { return s.fetcher.Run(ctx, &peerSource{s, id}) })
 		if m != nil {

@@ -411,7 +411,9 @@ func (s *Server) open() error {
 // openConsensus opens the Raft node. A node without a Raft log starts only where its directory says that it never had one.
 func (s *Server) openConsensus() error {
 	has, err := consensus.HasState(s.cfg.DataDir)
-	if err != nil {
+	if consensus.Unreadable(err) {
+		return s.explainLostLog(err)
+	} else if err != nil {
 		return err
 	}
 	marker := s.cfg.Path(datadir.FirstStartFile)
@@ -424,7 +426,7 @@ func (s *Server) openConsensus() error {
 	switch {
 	case has:
 	case merr != nil:
-		return errors.New("this node's Raft log is gone: a node that has lost it must not vote again; remove it from the cluster and let a new node join")
+		return s.explainLostLog(errors.New("this node's Raft log is gone"))
 	case string(start) == datadir.FirstBootstrap && s.identity.Founder:
 		for _, n := range s.identity.Genesis.Nodes {
 			bootstrap = append(bootstrap, consensus.Server{ID: n.ID.String(), Addr: n.Address, Voter: true})
@@ -450,7 +452,9 @@ func (s *Server) openConsensus() error {
 		TruncateInterval: s.cfg.RaftLog.Interval, SegmentBytes: s.cfg.RaftLog.FileBytes, LogAge: s.logAge,
 		Giving: func() bool { return s.pins.Giving() }, GrowLog: s.cfg.RaftLog.MayGrow(), // the pins are open before consensus runs
 	})
-	if err != nil {
+	if consensus.Damaged(err) {
+		return s.explainLostLog(err)
+	} else if err != nil {
 		return err
 	}
 	// If we crash before this line, the marker is found beside a log and removed at the next start.

@@ -208,7 +208,7 @@ func TestRecoveryFollowsOrdersToSkip(t *testing.T) {
 		t.Fatal(err)
 	}
 	copyTree(t, old, state)
-	if _, err := offline.PrepareRecovery(c.dirs[0], nil, time.Now()); err != nil {
+	if _, _, err := offline.PrepareRecovery(t.Context(), c.dirs[0], nil, time.Now()); err != nil {
 		t.Errorf("got %v, want a statement", err)
 	}
 }

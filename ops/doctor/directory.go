@@ -52,7 +52,7 @@ func (r *Report) CheckDirectory(d Directory) {
 		}
 	}
 	if d.Quarantine != "" {
-		r.check("disk", "retake-state", n).fail(fmt.Sprintf("check the disk, then run `creto recover retake --dir %s` or replace the node"+orRestore, n.Dir),
+		r.check("disk", "retake-state", n).fail(fmt.Sprintf("check the disk, then run `creto recover retake --dir %s` or replace the node; if its log is corrupt and it is the only voter, run `creto recover prepare`"+orRestore, n.Dir),
 			"the node found corrupt data and cannot start; see %s", d.Quarantine)
 	} else {
 		// Opening the store would lock it, and keep the node from starting.

@@ -2,6 +2,7 @@ package offline
 
 import (
 	"bytes"
+	"context"
 	"crypto/rand"
 	"crypto/sha256"
 	"errors"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/creto-systems/creto/consensus"
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/publish"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/server/datadir"
@@ -32,9 +34,15 @@ type offline struct {
 	identity *datadir.Identity
 	state    *ledger.Log
 	log      *consensus.OfflineLog
+	lost     *LostLog // set instead of log; see openForRecovery
 }
 
-func openOffline(dir string) (_ *offline, err error) {
+func openOffline(dir string) (*offline, error) {
+	return openNode(dir, func(_ *offline, logErr error) error { return logErr })
+}
+
+// openNode opens a node's log and state. check then decides about a log that is missing or damaged.
+func openNode(dir string, check func(o *offline, logErr error) error) (_ *offline, err error) {
 	o := new(offline)
 	if o.cfg, err = datadir.LoadConfig(filepath.Join(dir, datadir.ConfigFile)); err != nil {
 		return nil, err
@@ -47,8 +55,9 @@ func openOffline(dir string) (_ *offline, err error) {
 			err = errors.Join(err, o.close())
 		}
 	}()
-	if o.log, err = consensus.OpenOffline(o.cfg.DataDir, false); err != nil {
-		return nil, err
+	var logErr error
+	if o.log, logErr = consensus.OpenOffline(o.cfg.DataDir, false); logErr != nil && !consensus.Unreadable(logErr) {
+		return nil, logErr
 	}
 	state := StateConfig(o.cfg)
 	// What the node follows when it runs it follows here: its log is applied by recovery, too.
@@ -56,6 +65,9 @@ func openOffline(dir string) (_ *offline, err error) {
 		return nil, err
 	}
 	if o.state, err = ledger.Open(state); err != nil {
+		return nil, errors.Join(logErr, err)
+	}
+	if err := check(o, logErr); err != nil {
 		return nil, err
 	}
 	return o, nil
@@ -84,23 +96,34 @@ func (o *offline) close() error {
 // sign for it to go on: with these voters alone (this node, if none are named), from the end of its own log. What
 // it knows to be committed, because it has signed a head that covers it, is applied to its state, as its next start would; nothing else
 // is changed. Of several survivors take the one whose log is longest: that with the highest term at its end and, among those, the highest index.
-func PrepareRecovery(dir string, voters []nhi.ID, now time.Time) (_ *ledger.Continuation, err error) {
-	o, err := openOffline(dir)
+//
+// A cluster's only voter that has lost its log continues from its state. The LostLog is then not nil.
+func PrepareRecovery(ctx context.Context, dir string, voters []nhi.ID, now time.Time) (_ *ledger.Continuation, _ *LostLog, err error) {
+	o, err := openForRecovery(dir)
 	if err != nil {
-		return nil, fmt.Errorf("prepare recovery: %w", err)
+		return nil, nil, fmt.Errorf("prepare recovery: %w", err)
 	}
 	defer func() { err = errors.Join(err, o.close()) }()
-	c, err := o.recovery(voters, now)
+	c, err := o.recovery(ctx, voters, now)
 	if err != nil {
-		return nil, fmt.Errorf("prepare recovery: %w", err)
+		return nil, nil, fmt.Errorf("prepare recovery: %w", err)
 	}
-	return c, nil
+	return c, o.lost, nil
+}
+
+// end returns the index and term of the last entry that the node has.
+func (o *offline) end(snap *ledger.Snapshot) (index, term uint64, err error) {
+	if o.lost != nil {
+		return snap.Index(), snap.Term(), nil
+	}
+	_, index, term, err = o.log.Bounds()
+	return index, term, err
 }
 
 // replay applies what the state store has lost in a crash, up to the seal that this node has signed last: so far everything is known to be
 // committed. A log that does not reach it has lost its end, and the node must not sign below its mark.
 func (o *offline) replay() error {
-	mark, err := publish.OfflineMark(o.cfg.Path(datadir.LocalDir + "/publish"))
+	mark, err := publish.OfflineMark(o.cfg.Path(publishDir))
 	if err != nil {
 		return err
 	}
@@ -154,9 +177,11 @@ func (o *offline) reached(mark publish.Height) (bool, error) {
 	return true, errors.Join(err, snap.Close())
 }
 
-func (o *offline) recovery(voters []nhi.ID, now time.Time) (_ *ledger.Continuation, err error) {
-	if err := o.replay(); err != nil {
-		return nil, err
+func (o *offline) recovery(ctx context.Context, voters []nhi.ID, now time.Time) (_ *ledger.Continuation, err error) {
+	if o.lost == nil {
+		if err := o.replay(); err != nil {
+			return nil, err
+		}
 	}
 	snap, err := o.state.Read()
 	if err != nil {
@@ -165,7 +190,7 @@ func (o *offline) recovery(voters []nhi.ID, now time.Time) (_ *ledger.Continuati
 	defer func() { err = errors.Join(err, snap.Close()) }()
 	c := &ledger.Continuation{
 		V: 1, How: ledger.Recovered, LedgerID: snap.LedgerID(), Node: o.identity.ID, Applied: snap.Index(), StateHash: snap.StateHash(), Epoch: snap.Epoch(),
-		Voters: voters, Created: now.UnixNano(),
+		Voters: voters, Created: now.UnixNano(), StopAgents: snap.Active() >= level.Resilience,
 	}
 	if len(voters) == 0 {
 		c.Voters = []nhi.ID{o.identity.ID}
@@ -176,19 +201,20 @@ func (o *offline) recovery(voters []nhi.ID, now time.Time) (_ *ledger.Continuati
 		return nil, err
 	}
 	c.SpineRoot = spine.Root
-	if _, c.Last, c.Term, err = o.log.Bounds(); err != nil {
+	if c.Last, c.Term, err = o.end(snap); err != nil {
 		return nil, err
 	}
-	if c.Last < c.Applied {
-		return nil, fmt.Errorf("%w: the log is truncated at entry %d, but the state is at %d", ErrLogShort, c.Last, c.Applied)
-	}
-	c.TailCount = c.Last - c.Applied
-	err = o.log.Entries(c.Applied+1, min(c.Last, c.Applied+ledger.MaxTail), func(e consensus.OfflineEntry) error {
-		c.Tail = append(c.Tail, ledger.TailEntry{Index: e.Index, Term: e.Term, Kind: e.Kind, Digest: sha256.Sum256(e.Data)})
-		return nil
-	})
-	if err != nil {
+	if err := o.checkBackups(ctx, snap, c.Last); err != nil {
 		return nil, err
+	}
+	if c.TailCount = c.Last - c.Applied; c.TailCount > 0 {
+		err = o.log.Entries(c.Applied+1, min(c.Last, c.Applied+ledger.MaxTail), func(e consensus.OfflineEntry) error {
+			c.Tail = append(c.Tail, ledger.TailEntry{Index: e.Index, Term: e.Term, Kind: e.Kind, Digest: sha256.Sum256(e.Data)})
+			return nil
+		})
+		if err != nil {
+			return nil, err
+		}
 	}
 	if _, err := io.ReadFull(rand.Reader, c.Nonce[:]); err != nil {
 		return nil, err
@@ -219,7 +245,7 @@ func (o *offline) servers(snap *ledger.Snapshot, voters []nhi.ID) ([]consensus.S
 // FinishRecovery lets a stopped voter go on by a statement of PrepareRecovery that enough admins have signed: from its next start on the
 // voters that it names are all that are asked. The first thing that the ledger then says is that, and what it went on from.
 func FinishRecovery(dir string, signed *ledger.SignedContinuation) (err error) {
-	o, err := openOffline(dir)
+	o, err := openForRecovery(dir)
 	if err != nil {
 		return fmt.Errorf("finish recovery: %w", err)
 	}
@@ -247,7 +273,7 @@ func (o *offline) finish(signed *ledger.SignedContinuation) (err error) {
 	if c.How != ledger.Recovered || c.Node != o.identity.ID {
 		return fmt.Errorf("the statement is not a recovery statement for this node")
 	}
-	_, last, term, err := o.log.Bounds()
+	last, term, err := o.end(snap)
 	if err != nil {
 		return err
 	}
@@ -261,6 +287,9 @@ func (o *offline) finish(signed *ledger.SignedContinuation) (err error) {
 	data, err := (&ledger.Command{Type: ledger.CommandContinue, Time: max(c.Created, snap.Time()), Continue: raw}).Encode()
 	if err != nil {
 		return err
+	}
+	if o.lost != nil {
+		return o.replaceLog(c, servers[0], data)
 	}
 	return o.log.Continue(c.Last, servers, data)
 }

@@ -131,7 +131,7 @@ func TestRestoreStopsAgentsAndAsksAgain(t *testing.T) {
 
 	h.ok(c.Kill(0))
 	for _, args := range [][]string{
-		{"prepare", "--dir", c.Nodes[0].Dir, "--out", "statement", "--stop-agents"},
+		{"prepare", "--dir", c.Nodes[0].Dir, "--out", "statement"},
 		{"sign", "statement", "--as", c.Init.AdminKey, "--out", "signature"},
 		{"finish", "--dir", c.Nodes[0].Dir, "--statement", "statement", "--signature", "signature"},
 	} {

@@ -68,8 +68,9 @@ func viewStatement(file string, raw []byte, c *ledger.Continuation) statementVie
 // NewRecoverCmd returns the `creto recover` command.
 func NewRecoverCmd(env *cmdenv.Env) *cobra.Command {
 	return cmdenv.Group("recover", "Recover from permanent quorum loss or a damaged node",
-		`Recover a cluster that has permanently lost a majority of its voters. Acknowledged writes that no
-survivor has are lost, so earlier approvals of open requests must be given again.
+		`Recover a cluster that has permanently lost a majority of its voters, or whose only voter has lost
+its Raft log. Acknowledged writes that no survivor has are lost, so earlier approvals of open
+requests must be given again.
 
   1. Stop the survivors, run creto recover prepare on each, and choose the longest log.
   2. The admins required by the genesis compare the statement's digest and run creto recover sign.
@@ -83,17 +84,19 @@ history: remove them and join new ones.`,
 func newRecoverPrepareCmd(env *cmdenv.Env) *cobra.Command {
 	var dir, out string
 	var keep []string
-	var stop bool
 	c := &cobra.Command{
 		Use: "prepare", Short: "Prepare a recovery statement for admins to sign", Args: cmdenv.NoArgs,
 		Long: `Read a stopped node's directory (--dir) and write a recovery statement to --out. Committed entries
 are applied to the node's state, as on a normal start; nothing else changes.
 
 By default this node becomes the only voter. To keep several, pass --voter for each survivor,
-including this one.`,
+including this one. A cluster's only voter that has lost its Raft log continues from its state.
+
+The command fails if the node's backups have events that it lacks, so it needs the node's access
+to the bucket. The recovery stops all agents until a tenant admin has reviewed it.`,
 		Example:     "  creto recover prepare --dir /var/lib/creto --out statement.cbor",
 		Annotations: map[string]string{cmdenv.LocalOnly: "1"},
-		RunE: func(*cobra.Command, []string) error {
+		RunE: func(c *cobra.Command, _ []string) error {
 			if dir == "" || out == "" {
 				return exit.UsageError(errors.New("--dir and --out are required"), "pass the node's directory with --dir and the statement file with --out")
 			}
@@ -106,14 +109,14 @@ including this one.`,
 				voters = append(voters, id)
 			}
 			var st *ledger.Continuation
+			var lost *offline.LostLog
 			err := cmdenv.AsOwner(dir, func() (err error) {
-				st, err = offline.PrepareRecovery(dir, voters, time.Now())
+				st, lost, err = offline.PrepareRecovery(c.Context(), dir, voters, time.Now())
 				return err
 			})
 			if err != nil {
 				return offlineError(err)
 			}
-			st.StopAgents = stop
 			raw, err := st.Encode()
 			if err != nil {
 				return exit.LocalError(err)
@@ -121,6 +124,8 @@ including this one.`,
 			if err := createNew(out, raw); err != nil {
 				return err
 			}
+			sayLostLog(env, lost)
+			defer env.Infof("next: each admin runs creto recover sign %s; then run creto recover finish", out)
 			return env.PrintObject(viewStatement(out, raw, st))
 		},
 	}
@@ -128,8 +133,20 @@ including this one.`,
 	f.StringVar(&dir, "dir", "", "the stopped node's directory")
 	f.StringVar(&out, "out", "", "output file for the statement (must not exist)")
 	f.StringArrayVar(&keep, "voter", nil, "ID of a surviving voter (repeatable; default: this node)")
-	f.BoolVar(&stop, "stop-agents", false, stopAgentsUsage)
 	return c
+}
+
+// sayLostLog says what a recovery without a Raft log keeps and loses.
+func sayLostLog(env *cmdenv.Env, lost *offline.LostLog) {
+	if lost == nil {
+		return
+	}
+	env.Infof("the Raft log cannot be used: %v", lost.Cause)
+	later := "any later ones are lost"
+	if lost.Unsaved {
+		later = "the node had acknowledged later ones, which no backup has, and they are lost"
+	}
+	env.Infof("warning: the recovery keeps the events until %s; %s", lost.StateTime.UTC().Format(time.RFC3339), later)
 }
 
 type signedView struct {
@@ -268,6 +285,8 @@ func offlineError(err error) error {
 		{consensus.ErrInUse, "stop the node first"},
 		{consensus.ErrNoState, "this node was created by creto restore prepare; run creto restore finish"},
 		{consensus.ErrHasState, "the node's log is already initialized; start the node"},
+		{offline.ErrBackupAhead, "use a survivor with a longer log, or restore that backup, which keeps more: docs/runbooks/restore.md"},
+		{offline.ErrBackupsUnread, "give this command the node's bucket credentials, such as those in /etc/creto/bucket.env; only if the backups are lost too, remove their setting from node.yaml"},
 		{offline.ErrLogShort, "this log cannot be recovered; use the survivor with the longest log, or restore a backup"},
 	} {
 		if errors.Is(err, e.is) {

@@ -35,7 +35,8 @@ command again to resume.
 
 The command refuses a running or undamaged node. It also fails if the end of the log is unknown,
 or if the node has signed a head that is newer than the copy or conflicts with it. Replace the
-node in those two cases. A cluster of one node has no copy, so restore a backup instead.`,
+node in those two cases. A cluster of one node has no copy: for a damaged log, run creto recover
+prepare instead, and for damaged state, restore a backup.`,
 		Example:     "  creto recover retake --dir /var/lib/creto",
 		Annotations: map[string]string{cmdenv.LocalOnly: "1"},
 		RunE: func(c *cobra.Command, _ []string) error {
