@@ -9,7 +9,6 @@ import (
 	"github.com/creto-systems/creto/evidence/timeline"
 	"github.com/creto-systems/creto/oversight/approvalapi"
 	"github.com/creto-systems/creto/oversight/display"
-	"github.com/creto-systems/creto/oversight/kind"
 )
 
 var templateFuncs = template.FuncMap{
@@ -24,7 +23,6 @@ var templateFuncs = template.FuncMap{
 	"link":      display.Link,
 	"runTitle":  approvalapi.TaskTitle,
 	"taskFacts": approvalapi.TaskFacts,
-	"restored":  kind.RestoreNotice,
 	"list":      func(items ...any) []any { return items },
 }
 

@@ -23,6 +23,7 @@ func TestPagesExplainARestore(t *testing.T) {
 	}
 	const cutoff = 1_800_000_000_000_000_000
 	reopened := &oversight.Approval{ID: 7, State: kind.StatePending, Deadline: cutoff + 1, Restores: []ledger.Restore{{Cutoff: cutoff}}}
+	later := &oversight.Approval{ID: 8, State: kind.StatePending, Deadline: cutoff + 1, AfterRestoreTo: cutoff}
 	controls := &controlsPage{Approvals: true, GetControlsResponse: &cretov1.GetControlsResponse{
 		KillSwitches: []*cretov1.KillSwitch{{}}, StandingGrants: []*cretov1.StandingGrant{{RestoredToNs: cutoff}},
 	}}
@@ -37,6 +38,8 @@ func TestPagesExplainARestore(t *testing.T) {
 	}{
 		{"approval", "decision", &approvalPage{Approval: reopened, Detail: new(cretov1.ApprovalDetail)}, kind.RestoreNotice(cutoff)},
 		{"queue", "content", &queuePage{Rows: []queueRow{{Approval: reopened}}}, kind.RestoreNotice(cutoff)},
+		{"approval", "decision", &approvalPage{Approval: later, Detail: new(cretov1.ApprovalDetail)}, kind.RepeatNotice(cutoff)},
+		{"queue", "content", &queuePage{Rows: []queueRow{{Approval: later}}}, kind.RepeatNotice(cutoff)},
 		{"controls", "content", controls, "it no longer votes"},
 		{"controls", "content", controls, "By a restore"},
 		{"spend", "content", spend, "A restore lost the calls from <time"},

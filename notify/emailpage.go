@@ -135,6 +135,9 @@ func (s *Service) emailDecision(w http.ResponseWriter, r *http.Request, page *em
 
 func (p *emailPage) show(r *request, code string) {
 	p.Code, p.Revision, p.Facts, p.Summary = code, revisionText(r), r.facts(), r.summary
+	if warning := r.RestoreWarning(); warning != "" {
+		p.Summary.Warnings = append([]string{warning}, p.Summary.Warnings...)
+	}
 	if p.Erased = r.erased(); !p.Erased {
 		p.Parameters = display.Parameters(r.parameters())
 	}

@@ -112,8 +112,8 @@ func readNotice(state *approvalapi.State, d *outbox.Delivery) (*notice, error) {
 		if m.Topic == oversight.TopicDecidedLate {
 			n.describeLateDecision()
 		}
-		if cutoff := n.request.RestoredTo(); cutoff != 0 && asksForVotes(m.Topic) {
-			n.summary += " " + kind.RestoreNotice(cutoff)
+		if warning := n.request.RestoreWarning(); warning != "" && asksForVotes(m.Topic) {
+			n.summary += " " + warning
 		}
 	}
 	for _, id := range m.To {

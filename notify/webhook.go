@@ -2,6 +2,7 @@ package notify
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/ed25519"
 	"crypto/hmac"
@@ -58,7 +59,7 @@ func webhookBody(n *notice) ([]byte, error) {
 		if n := r.detail.GetCredentials(); n > 0 {
 			data["credentials"] = n
 		}
-		if cutoff := r.RestoredTo(); cutoff != 0 {
+		if cutoff := cmp.Or(r.RestoredTo(), r.AfterRestoreTo); cutoff != 0 {
 			data["restored_to"] = timestamp(cutoff)
 		}
 	}

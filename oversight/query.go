@@ -64,7 +64,8 @@ type Approval struct {
 	Reviewer     nhi.ID
 	ReviewNote   nhi.Digest // addendum of the review's leaf
 
-	Restores []ledger.Restore // that voided its approvals, oldest first
+	Restores       []ledger.Restore // that voided its approvals, oldest first
+	AfterRestoreTo int64            // the cutoff of a restore in the day before it was opened, or 0
 
 	Allowed            bool       // policy allowed the action, and its request is also its claim
 	Execution          nhi.Digest // of an allowed action
@@ -171,7 +172,7 @@ func getApproval(v ledger.View, id uint64, groups groupMembers) (*Approval, bool
 		ReviewDue: s.ReviewDue, Review: s.Review, Reviewer: s.Reviewer, ReviewNote: s.ReviewNote, Restores: s.Restores,
 		Allowed: s.Allowed != nil, Execution: r.Execution, Call: r.call(), Conversation: r.conversation(), ArgumentsErased: r.erased(v),
 		Owner: r.Owner, Prompted: s.Prompted, Budget: r.Budget, Team: r.Team, AnyMember: r.AnyMember,
-		Login: r.Login, Causes: r.Causes, Voided: s.Voided, former: r.formerApprovers(v),
+		Login: r.Login, Causes: r.Causes, Voided: s.Voided, former: r.formerApprovers(v), AfterRestoreTo: r.afterRestoreTo(v),
 	}
 	if one := r.denial(); one != nil {
 		a.Denial, a.Suggested, a.SuggestedArguments = one.Index, one.Parameters, one.Arguments

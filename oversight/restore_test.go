@@ -304,3 +304,17 @@ func TestTenantAdminCancels(t *testing.T) {
 		w.wantState(id, kind.StateCancelled)
 	}
 }
+
+func TestNewRequestsWarnForADayAfterARestore(t *testing.T) {
+	w := newTreasury(t, level.Resilience, 2)
+	w.f.Restore(w.f.Backup())
+	cutoff := w.lastRestore().Cutoff
+	w.pass(23 * time.Hour)
+	if got := w.get(w.ask().Request).RestoreWarning(); got != kind.RepeatNotice(cutoff) {
+		t.Errorf("after 23 hours: got %q, want the notice", got)
+	}
+	w.pass(2 * time.Hour)
+	if got := w.get(w.ask().Request).RestoreWarning(); got != "" {
+		t.Errorf("after 25 hours: got %q, want no notice", got)
+	}
+}

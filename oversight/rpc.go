@@ -220,7 +220,7 @@ func (a *Approval) Proto() *cretov1.Approval {
 		Resource: a.Action.Resource, Parameters: a.Action.Parameters, ActionDigest: a.ActionDigest[:], RequestDigest: a.RequestDigest[:],
 		Policies: a.Policies, Eligible: protoIDs(a.listedEligible()), CreatedNs: a.Created, DeadlineNs: a.Deadline, NotAfterNs: a.NotAfter,
 		StartByNs: a.StartBy, PayloadDigest: a.PayloadDigest[:], PolicyDigest: a.PolicyDigest[:], RenderedDigest: a.Rendered[:],
-		RestoredToNs: a.RestoredTo(), Allowed: a.Allowed, Prompted: a.Prompted, AnyMember: a.AnyMember,
+		RestoredToNs: a.RestoredTo(), AfterRestoreToNs: a.AfterRestoreTo, Allowed: a.Allowed, Prompted: a.Prompted, AnyMember: a.AnyMember,
 	}
 	if !a.Team.IsZero() {
 		out.Team = a.Team[:]

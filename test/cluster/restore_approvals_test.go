@@ -108,7 +108,7 @@ func TestRestoreDoesNotRepeatAPayment(t *testing.T) {
 	}
 	const notice = "may already have run or been denied"
 	wantText(t, cli("approval", "show", fmt.Sprint(paid.Request)), "pending", notice, "(not counted)")
-	wantText(t, cli("approval", "list"), fmt.Sprintf("asked again: %d, %d. The cluster was restored to ", denied.Request, paid.Request))
+	wantText(t, cli("approval", "list"), fmt.Sprintf("requests %d, %d: The cluster was restored to ", denied.Request, paid.Request))
 	wantText(t, cli("approval", "standing", "list"), "no longer votes")
 	wantText(t, cli("kill-switch", "list"), "set by a restore")
 	h.ok(Eventually(ctx, time.Minute, "doctor to count both requests", func(context.Context) error {

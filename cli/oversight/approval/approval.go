@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"strings"
 
@@ -75,8 +76,8 @@ func newApprovalListCmd(env *cmdenv.Env) *cobra.Command {
 					return listReviewsDue(ctx, env, cl, tenant, limit)
 				}
 				nextPage := pagesOf(ctx, cretov1.NewOversightServiceClient(cl), tenant, lists)
-				var reopened []approvalView
-				defer func() { warnReopened(env, reopened) }()
+				var warned []approvalView
+				defer func() { warnRestored(env, warned) }()
 				return cmdenv.PrintPages(env, limit, func(size uint32, _ string) ([]approvalView, string, error) {
 					if printsParameters(env) {
 						size = min(size, argumentsPageSize)
@@ -95,8 +96,8 @@ func newApprovalListCmd(env *cmdenv.Env) *cobra.Command {
 							return nil, "", err
 						}
 						rows = append(rows, row)
-						if p.GetRestoredToNs() != 0 && p.GetState() == kind.StatePending.String() {
-							reopened = append(reopened, approvalOf(p))
+						if row.RestoreWarning != "" && p.GetState() == kind.StatePending.String() {
+							warned = append(warned, row)
 						}
 					}
 					return rows, r.GetNextCursor(), nil
@@ -139,10 +140,14 @@ func pagesOf(ctx context.Context, rpc cretov1.OversightServiceClient, tenant []b
 	}
 }
 
-// warnReopened names the listed requests that are pending because of the last restore.
-func warnReopened(env *cmdenv.Env, reopened []approvalView) {
-	if len(reopened) > 0 {
-		env.Infof("warning: asked again: %s. %s", strings.Join(cmdenv.Map(reopened, approvalView.QuietID), ", "), reopened[0].restoreNotice())
+// warnRestored names the listed requests whose actions may have run before a restore.
+func warnRestored(env *cmdenv.Env, requests []approvalView) {
+	ids := map[string][]string{}
+	for _, r := range requests {
+		ids[r.RestoreWarning] = append(ids[r.RestoreWarning], r.QuietID())
+	}
+	for _, warning := range slices.Sorted(maps.Keys(ids)) {
+		env.Infof("warning: requests %s: %s", strings.Join(ids[warning], ", "), warning)
 	}
 }
 

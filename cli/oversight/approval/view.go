@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/creto-systems/creto/access/names"
 	"github.com/creto-systems/creto/cli/cmdenv"
@@ -31,33 +30,34 @@ type voteView struct {
 }
 
 type approvalView struct {
-	Request       cmdenv.Count            `json:"request_id"`
-	State         string                  `json:"state"`
-	ShortCode     string                  `json:"short_code"`
-	Operation     string                  `json:"operation"`
-	Resource      string                  `json:"resource" table:"account"`
-	Parameters    json.RawMessage         `json:"parameters" table:"-"`
-	Reasons       string                  `json:"agent_reasons,omitempty" table:"-"` // as the agent wrote them; nobody checked them
-	ReasonsState  string                  `json:"agent_reasons_state,omitempty" table:"-"`
-	Agent         string                  `json:"agent" table:"identity"`
-	Link          string                  `json:"link_id,omitempty" table:"-"`
-	Account       string                  `json:"account,omitempty" table:"-"`
-	Chains        []string                `json:"chains"`
-	Policies      []string                `json:"policies" table:"-"`
-	Eligible      []string                `json:"eligible" table:"-"`
-	ApproveNeeded uint32                  `json:"approve_needed" table:"-"`
-	DenyNeeded    uint32                  `json:"deny_needed" table:"-"`
-	Reserve       map[string]cmdenv.Count `json:"reserve,omitempty" table:"-"`
-	Votes         []voteView              `json:"votes" table:"-"`
-	Created       cmdenv.Instant          `json:"created" table:"-"`
-	Deadline      cmdenv.Instant          `json:"deadline"`
-	NotAfter      cmdenv.Instant          `json:"not_after,omitzero" table:"-"`
-	StartBy       cmdenv.Instant          `json:"start_by,omitzero" table:"-"`
-	FencingToken  string                  `json:"fencing_token,omitempty" table:"-"`
-	ActionDigest  string                  `json:"action_digest" table:"-"`
-	RequestDigest string                  `json:"request_digest" table:"-"`
-	RestoredTo    cmdenv.Instant          `json:"restored_to,omitzero" table:"-"`
-	Read          *cmdenv.ReadView        `json:"read,omitempty" table:"-"`
+	Request        cmdenv.Count            `json:"request_id"`
+	State          string                  `json:"state"`
+	ShortCode      string                  `json:"short_code"`
+	Operation      string                  `json:"operation"`
+	Resource       string                  `json:"resource" table:"account"`
+	Parameters     json.RawMessage         `json:"parameters" table:"-"`
+	Reasons        string                  `json:"agent_reasons,omitempty" table:"-"` // as the agent wrote them; nobody checked them
+	ReasonsState   string                  `json:"agent_reasons_state,omitempty" table:"-"`
+	Agent          string                  `json:"agent" table:"identity"`
+	Link           string                  `json:"link_id,omitempty" table:"-"`
+	Account        string                  `json:"account,omitempty" table:"-"`
+	Chains         []string                `json:"chains"`
+	Policies       []string                `json:"policies" table:"-"`
+	Eligible       []string                `json:"eligible" table:"-"`
+	ApproveNeeded  uint32                  `json:"approve_needed" table:"-"`
+	DenyNeeded     uint32                  `json:"deny_needed" table:"-"`
+	Reserve        map[string]cmdenv.Count `json:"reserve,omitempty" table:"-"`
+	Votes          []voteView              `json:"votes" table:"-"`
+	Created        cmdenv.Instant          `json:"created" table:"-"`
+	Deadline       cmdenv.Instant          `json:"deadline"`
+	NotAfter       cmdenv.Instant          `json:"not_after,omitzero" table:"-"`
+	StartBy        cmdenv.Instant          `json:"start_by,omitzero" table:"-"`
+	FencingToken   string                  `json:"fencing_token,omitempty" table:"-"`
+	ActionDigest   string                  `json:"action_digest" table:"-"`
+	RequestDigest  string                  `json:"request_digest" table:"-"`
+	RestoredTo     cmdenv.Instant          `json:"restored_to,omitzero" table:"-"`
+	RestoreWarning string                  `json:"restore_warning,omitempty" table:"-"`
+	Read           *cmdenv.ReadView        `json:"read,omitempty" table:"-"`
 
 	// Parameters has the erasable arguments of a request with ArgumentsDigest, or null if they were erased.
 	ArgumentsDigest string `json:"arguments_digest,omitempty" table:"-"`
@@ -91,6 +91,7 @@ func approvalOf(p *cretov1.Approval) approvalView {
 		Deadline: cmdenv.InstantNs(p.GetDeadlineNs()), NotAfter: cmdenv.InstantNs(p.GetNotAfterNs()), StartBy: cmdenv.InstantNs(p.GetStartByNs()),
 		FencingToken: cmdenv.HashOf(p.GetFencingToken()), ActionDigest: cmdenv.HexOf(p.GetActionDigest()), RequestDigest: cmdenv.HexOf(p.GetRequestDigest()),
 		Votes: []voteView{}, RestoredTo: cmdenv.InstantNs(p.GetRestoredToNs()),
+		RestoreWarning:  kind.RestoreWarning(p.GetRestoredToNs(), p.GetAfterRestoreToNs()),
 		ArgumentsDigest: cmdenv.HexOf(p.GetArgumentsDigest()), Allowed: p.GetAllowed(), Owner: cmdenv.IDOf(p.GetOwner()), Prompted: p.GetPrompted(),
 	}
 	if p.GetAnyMember() && v.State == kind.StatePending.String() {
@@ -246,7 +247,7 @@ func approvalText(v approvalView, label labeler) string {
 	if v.Voided {
 		line("voided", "the policy has changed, so the request cannot be claimed; request the action again")
 	}
-	line("restored", "%s", v.restoreNotice())
+	line("restored", "%s", v.RestoreWarning)
 	if v.Stopped {
 		line("kill switch", "set; the request cannot be claimed")
 	}
@@ -349,15 +350,6 @@ func approvalText(v approvalView, label labeler) string {
 	line("console", "%s", v.ConsoleURL)
 	line("action digest", "%s", v.ActionDigest)
 	return above + b.String()
-}
-
-// restoreNotice explains a restore that reopened the request, or returns "".
-func (v approvalView) restoreNotice() string {
-	cutoff := time.Time(v.RestoredTo)
-	if cutoff.IsZero() {
-		return ""
-	}
-	return kind.RestoreNotice(cutoff.UnixNano())
 }
 
 // progress describes how close a pending request is to a decision.

@@ -603,9 +603,12 @@ type Approval struct {
 	// of them.
 	AnyMember bool `protobuf:"varint,34,opt,name=any_member,json=anyMember,proto3" json:"any_member,omitempty"`
 	// The account of the team whose approvers or managers the request asks, if any.
-	Team          []byte `protobuf:"bytes,35,opt,name=team,proto3" json:"team,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Team []byte `protobuf:"bytes,35,opt,name=team,proto3" json:"team,omitempty"`
+	// If not 0, the request was opened within a day after the cluster was restored to this time. It
+	// can repeat an action that ran in the lost part of the log.
+	AfterRestoreToNs int64 `protobuf:"varint,36,opt,name=after_restore_to_ns,json=afterRestoreToNs,proto3" json:"after_restore_to_ns,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *Approval) Reset() {
@@ -881,6 +884,13 @@ func (x *Approval) GetTeam() []byte {
 		return x.Team
 	}
 	return nil
+}
+
+func (x *Approval) GetAfterRestoreToNs() int64 {
+	if x != nil {
+		return x.AfterRestoreToNs
+	}
+	return 0
 }
 
 type GetApprovalRequest struct {
@@ -1276,7 +1286,7 @@ const file_creto_v1_oversight_proto_rawDesc = "" +
 	"\x05chain\x18\x01 \x01(\v2\x0f.creto.v1.ChainR\x05chain\x12\x12\n" +
 	"\x04step\x18\x02 \x01(\rR\x04step\x12\x1f\n" +
 	"\vdeadline_ns\x18\x03 \x01(\x03R\n" +
-	"deadlineNs\"\xf6\b\n" +
+	"deadlineNs\"\xa5\t\n" +
 	"\bApproval\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\x04R\trequestId\x12\x1d\n" +
@@ -1322,7 +1332,8 @@ const file_creto_v1_oversight_proto_rawDesc = "" +
 	"\bprompted\x18! \x01(\bR\bprompted\x12\x1d\n" +
 	"\n" +
 	"any_member\x18\" \x01(\bR\tanyMember\x12\x12\n" +
-	"\x04team\x18# \x01(\fR\x04team\"\x97\x01\n" +
+	"\x04team\x18# \x01(\fR\x04team\x12-\n" +
+	"\x13after_restore_to_ns\x18$ \x01(\x03R\x10afterRestoreToNs\"\x97\x01\n" +
 	"\x12GetApprovalRequest\x12\x1f\n" +
 	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12\x1d\n" +
 	"\n" +
