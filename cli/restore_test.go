@@ -2,27 +2,27 @@ package cli
 
 import (
 	"context"
+	"fmt"
 	"net"
 	"os"
-	"os/exec"
 	"path/filepath"
-	"regexp"
+	"strings"
 	"testing"
 
 	"github.com/creto-systems/creto/cli/exit"
+	"github.com/creto-systems/creto/ledger/monitor"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/server"
 	"github.com/creto-systems/creto/server/datadir"
 	"github.com/creto-systems/creto/test/lane"
 )
 
-// A client that saw writes after the backup refuses the restored cluster, and the command in the
-// hint makes it accept the cluster again.
-func TestRestoreHintWorks(t *testing.T) {
+// A client and a monitor that saw writes after the backup accept the signed restore, and say so once.
+func TestClientsAcceptASignedRestore(t *testing.T) {
 	lane.Integration(t)
 	dir := t.TempDir()
 	t.Chdir(dir)
-	const heads = "saved heads" // the space tests the quoting in the hint
+	const heads = "heads"
 	r := &rolledCluster{t: t, dir: dir, env: map[string]string{
 		"CRETO_READY": "ready.json", "CRETO_HEADS": heads, "CRETO_TIMEOUT": "5m",
 	}}
@@ -45,11 +45,16 @@ func TestRestoreHintWorks(t *testing.T) {
 		}
 		t.Fatal("the client did not save the checkpoint")
 	}
-	refusal := func() (code int, out string) {
-		for i := 0; i < attempts && code == exit.OK; i++ {
-			code, out = r.run("account", "list")
+	notes := func() (n int) {
+		t.Helper()
+		for range attempts {
+			code, out := r.run("account", "list")
+			if code != exit.OK {
+				t.Fatalf("got exit code %d after the restore: %s", code, out)
+			}
+			n += strings.Count(out, restoreNote)
 		}
-		return code, out
+		return n
 	}
 
 	var backedUp uint64
@@ -58,6 +63,7 @@ func TestRestoreHintWorks(t *testing.T) {
 		backedUp = r.published()
 		r.grow(backedUp + 4)
 		accepted()
+		must("ledger", "trust", "--out", "old-trust.txt")
 	})
 	saved := savedSize(t, heads)
 	copyFolder(t, heads, "before restore")
@@ -66,26 +72,38 @@ func TestRestoreHintWorks(t *testing.T) {
 	must("restore", "prepare", "backup", "--keyring", "keyring", "--kek", "data/node1/keys/kek", "--dir", "new", "--node", peer+","+api)
 	must("recover", "sign", "new/statement.cbor", "--as", "data/admin/admin.key", "--out", "admin.sig")
 	must("restore", "finish", "--dir", "new", "--signature", "admin.sig")
-	startNode(t, filepath.Join(dir, "new", "node1"))
+	node := startNode(t, filepath.Join(dir, "new", "node1"))
 	r.env["CRETO_ADDR"], r.env["CRETO_CA"] = api, "new/admin/bundle.pem"
 	r.env["CRETO_CERT"], r.env["CRETO_KEY"] = "new/admin/cert.pem", "new/admin/key.pem"
 
-	// The hint must also work once the new history is longer than the old one.
-	for _, size := range []uint64{backedUp + 2, saved + 1} {
+	// The new history is first shorter than the old one, and then longer.
+	old, _ := filepath.Glob("before restore/*.checkpoint")
+	for i, size := range []uint64{backedUp + 2, saved + 1} {
 		r.grow(size)
 		copyFolder(t, "before restore", heads)
-		code, out := refusal()
-		hint := regexp.MustCompile(`run: (rm .*)`).FindStringSubmatch(out)
-		if code != exit.Untrusted && code != exit.Consistency || hint == nil {
-			t.Fatalf("at size %d: got exit code %d, want a refusal with a command: %s", size, code, out)
+		if n := notes(); n != 1 {
+			t.Errorf("at size %d: the client mentioned the restore %d times, want once", size, n)
 		}
-		must("ledger", "trust")
-		if out, err := exec.Command("sh", "-c", hint[1]).CombinedOutput(); err != nil {
-			t.Fatalf("%s: %v: %s", hint[1], err, out)
+		if kept, _ := filepath.Glob(heads + "/before-restore-*.note"); len(kept) != 1 {
+			t.Errorf("at size %d: got the evidence %v, want the old checkpoint", size, kept)
 		}
 		accepted()
+
+		seen := fmt.Sprint("seen", i)
+		copyFolder(t, "before restore", seen)
+		if err := os.Rename(filepath.Join(seen, filepath.Base(old[0])), filepath.Join(seen, monitor.HeadFile)); err != nil {
+			t.Fatal(err)
+		}
+		for _, want := range []int{1, 0} {
+			code, out := r.run("monitor", "--once", "--url", node.ReadURL(), "--trust", "old-trust.txt", "--dir", seen)
+			if code != exit.OK || strings.Count(out, restoreNote) != want {
+				t.Errorf("at size %d: got exit code %d, want a monitor that mentions the restore %d times: %s", size, code, want, out)
+			}
+		}
 	}
 }
+
+const restoreNote = "restored from a backup"
 
 // savedSize returns the size of the checkpoint in a head store, or 0 if there is none.
 func savedSize(t *testing.T, dir string) uint64 {
@@ -125,12 +143,13 @@ func freeAddrs(t *testing.T) (string, string) {
 }
 
 // startNode runs the node in dir until the test ends.
-func startNode(t *testing.T, dir string) {
+func startNode(t *testing.T, dir string) *server.Server {
 	t.Helper()
 	cfg, err := datadir.LoadConfig(filepath.Join(dir, "node.yaml"))
 	if err != nil {
 		t.Fatal(err)
 	}
+	cfg.Listen.Read = "127.0.0.1:0"
 	s, err := server.New(*cfg, server.Options{})
 	if err != nil {
 		t.Fatal(err)
@@ -148,4 +167,5 @@ func startNode(t *testing.T, dir string) {
 	case <-stopped.Done():
 		t.Fatal(context.Cause(stopped))
 	}
+	return s
 }

@@ -36,6 +36,11 @@ func (s *Server) readHandler() (http.Handler, error) {
 			newest(w, "application/octet-stream", s.audit.Statement())
 			return
 		}
+		if r.Method == http.MethodGet && r.URL.EscapedPath() == "/spine/restore" {
+			proof, _ := s.restoreProof() // nil after an error
+			newest(w, "application/octet-stream", proof)
+			return
+		}
 		if r.Method != http.MethodGet || r.URL.EscapedPath() != "/trust.txt" {
 			t.ServeHTTP(w, r)
 			return

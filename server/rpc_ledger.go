@@ -362,7 +362,7 @@ func (e *export) copy(stream grpc.ServerStreamingServer[cretov1.ExportChunk], r 
 }
 
 // GetTrust returns the trust file that follows from the log.
-func (l *ledgerService) GetTrust(context.Context, *cretov1.GetTrustRequest) (*cretov1.GetTrustResponse, error) {
+func (l *ledgerService) GetTrust(_ context.Context, req *cretov1.GetTrustRequest) (*cretov1.GetTrustResponse, error) {
 	t, err := l.s.Trust()
 	if err != nil {
 		return nil, err
@@ -379,5 +379,9 @@ func (l *ledgerService) GetTrust(context.Context, *cretov1.GetTrustRequest) (*cr
 	if err != nil {
 		return nil, err
 	}
-	return &cretov1.GetTrustResponse{Trust: string(t.Format()), Fingerprint: t.Fingerprint(), Read: read, LogKeyHandovers: handovers, Suites: suites}, nil
+	resp := &cretov1.GetTrustResponse{Trust: string(t.Format()), Fingerprint: t.Fingerprint(), Read: read, LogKeyHandovers: handovers, Suites: suites}
+	if req.GetWithRestoreProof() {
+		resp.RestoreProof, err = l.s.restoreProof()
+	}
+	return resp, err
 }

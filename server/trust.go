@@ -11,6 +11,7 @@ import (
 	"github.com/creto-systems/creto/ledger/logquery"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi/registry"
+	"github.com/creto-systems/creto/ops/lineage"
 )
 
 // keyHistory follows the key leaves of the system log, each once.
@@ -37,6 +38,20 @@ func (s *Server) Trust() (*verify.Trust, error) {
 		s.policy.AddTo(t)
 	}
 	return t, nil
+}
+
+// restoreProof returns what clients need to follow the ledger's restores, or nil if it had none.
+func (s *Server) restoreProof() ([]byte, error) {
+	handovers, err := s.logKeyHandovers()
+	if err != nil {
+		return nil, err
+	}
+	snap, err := s.ledger.Read()
+	if err != nil {
+		return nil, err
+	}
+	defer snap.Close()
+	return lineage.RestoreProof(snap, handovers)
 }
 
 func (h *keyHistory) trust(snap *ledger.Snapshot) (*verify.Trust, error) {

@@ -56,6 +56,6 @@ func (s *Settings) clusterIdentity() ([]byte, error) {
 }
 
 // CompareHead calls [heads.Compare] with the directory of these settings.
-func (s *Settings) CompareHead(ctx context.Context, c *creto.Client) (restored bool, _ error) {
+func (s *Settings) CompareHead(ctx context.Context, c *creto.Client) (*creto.Restore, error) {
 	return heads.Compare(ctx, c, s.heads)
 }

@@ -38,9 +38,15 @@ func Check(ctx context.Context, c *creto.Client, dir string, cluster func() ([]b
 	if err != nil || pin == nil {
 		return err
 	}
-	_, err = c.CheckHead(ctx, store, pin.trust)
+	head, err := c.CheckHead(ctx, store, pin.trust)
 	if errors.Is(err, verify.ErrUnknownLog) && pin.followRotation(ctx, c) {
-		_, err = c.CheckHead(ctx, store, pin.trust)
+		head, err = c.CheckHead(ctx, store, pin.trust)
+	}
+	if err == nil && head.Trust != nil && head.Trust != pin.trust {
+		_ = datadir.ReplaceFile(pin.path, head.Trust.Format(), 0o600) // otherwise the next command follows the restore again
+	}
+	if err == nil && head.Restore != nil {
+		infof("note: %s", head.Restore)
 	}
 	if e, ok := errors.AsType[*creto.HeadError](err); ok && !pin.signed(e.Remembered) {
 		err = creto.ErrHeadUnsigned // the evidence would not verify
@@ -55,7 +61,7 @@ func Check(ctx context.Context, c *creto.Client, dir string, cluster func() ([]b
 	case err == nil, errors.Is(err, creto.ErrHeadNotCompared), errors.Is(err, creto.ErrHeadBusy):
 		return nil
 	case errors.Is(err, creto.ErrHeadDamaged):
-		return exit.LocalError(err, "rollbacks cannot be detected with this file; compare `creto ledger checkpoint` with another client's saved checkpoint, then run: rm -f "+shellword.Quote(pin.headPath()))
+		return exit.LocalError(err, "rollbacks cannot be detected with this file; compare `creto ledger checkpoint` with another client's saved checkpoint, then run: rm -f "+shellword.Quote(headPath(store.Dir(), pin.trust)))
 	case errors.Is(err, creto.ErrHeadUnsigned):
 		err = errors.New("the ledger's history and log key have changed since this client last saw it")
 		return &exit.Failure{Code: exit.Untrusted, Err: err, Hints: []string{pin.resetHint()}}
@@ -97,16 +103,16 @@ func (p *pinned) signed(checkpoint []byte) bool {
 	})
 }
 
-// headPath returns the file in which the head store keeps this ledger's checkpoint.
-func (p *pinned) headPath() string {
-	return filepath.Join(filepath.Dir(p.path), hex.EncodeToString(p.trust.LedgerID[:])+".checkpoint")
+// headPath returns the file in which a head store keeps a ledger's checkpoint.
+func headPath(dir string, trust *verify.Trust) string {
+	return filepath.Join(dir, hex.EncodeToString(trust.LedgerID[:])+".checkpoint")
 }
 
-// resetHint says how to accept a restored ledger. The log key is saved per CA bundle and the
+// resetHint says how to accept a history that no admin has signed. The log key is saved per CA bundle and the
 // checkpoint per ledger. Either one can reject the new history, so both must be removed.
 func (p *pinned) resetHint() string {
-	return "only if the operator confirms a restore or recovery and the fingerprint of `creto ledger trust`, " +
-		"keep a copy of these files and run: rm -f " + shellword.Quote(p.headPath()) + " " + shellword.Quote(p.path)
+	return "only if the operator keeps the cluster as it is and confirms the fingerprint of `creto ledger trust`, " +
+		"keep a copy of these files and run: rm -f " + shellword.Quote(headPath(filepath.Dir(p.path), p.trust)) + " " + shellword.Quote(p.path)
 }
 
 // pinLog reads the pin of the cluster that the trust bundle or URL stands for, or makes it. nil: there is none, and none can be made now.

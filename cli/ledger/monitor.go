@@ -155,6 +155,9 @@ func followSpine(ctx context.Context, env *cmdenv.Env, m *monitor.Monitor, inter
 		if err != nil {
 			return exit.LocalError(err)
 		}
+		if seen.Restore != nil {
+			env.Infof("note: %s; the checkpoint from before is kept in %s", seen.Restore, seen.Kept)
+		}
 		v := monitorView{Size: cmdenv.Count(seen.Size), Root: cmdenv.HexHash(seen.Root)}
 		if !seen.Time.IsZero() {
 			v.Time = cmdenv.InstantNs(seen.Time.UnixNano())
@@ -218,7 +221,7 @@ func monitored(env *cmdenv.Env, v monitorView, seen *monitor.Seen, maxAge time.D
 	}
 	for _, is := range []error{verify.ErrUnknownLog, verify.ErrNoQuorum, verify.ErrOutOfPeriod, verify.ErrLeftBranch, verify.ErrSignature} {
 		if errors.Is(first, is) {
-			return &exit.Failure{Code: exit.Untrusted, Err: first, Hints: []string{"check that the trust file is current by confirming its fingerprint with the operator; after a restore, use the new trust file and an empty --dir"}}
+			return &exit.Failure{Code: exit.Untrusted, Err: first, Hints: []string{"check that the trust file is current by confirming its fingerprint with the operator"}}
 		}
 	}
 	return &exit.Failure{Code: exit.Unavailable, Err: fmt.Errorf("no node returned a trusted checkpoint: %w", first)}

@@ -170,7 +170,10 @@ func connectSetup(ctx context.Context, env *cmdenv.Env, cfg *setup.Config, yes b
 	}
 	if env.Settings.SavesHeads() {
 		cfg.CompareHead = func(ctx context.Context, c *creto.Client) error {
-			_, err := env.Settings.CompareHead(ctx, c)
+			restored, err := env.Settings.CompareHead(ctx, c)
+			if restored != nil {
+				env.Infof("note: %s", restored)
+			}
 			if rollback, ok := errors.AsType[*heads.RollbackError](err); ok {
 				return rollback.Failure()
 			}

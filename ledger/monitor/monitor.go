@@ -155,6 +155,9 @@ type Seen struct {
 	Grown   bool          // the look has brought a larger one
 	Time    time.Time     // of the oldest cosignature of the remembered head that counts
 	Sources []SourceState // in the order of Config.Sources
+
+	Restore *verify.Restore // that the look has accepted, or nil
+	Kept    string          // then the file with the head from before
 }
 
 // SourceState is what a look at one node has come to.
@@ -172,7 +175,7 @@ func (m *Monitor) Check(ctx context.Context) (*Seen, error) {
 	for _, s := range m.sources {
 		state := SourceState{URL: s.url}
 		sctx, cancel := context.WithTimeout(ctx, readTimeout)
-		size, err := m.look(sctx, s)
+		size, err := m.look(sctx, s, seen)
 		cancel()
 		if ctx.Err() != nil {
 			return nil, ctx.Err()
@@ -187,7 +190,7 @@ func (m *Monitor) Check(ctx context.Context) (*Seen, error) {
 		seen.Sources = append(seen.Sources, state)
 	}
 	seen.Size = m.size()
-	seen.Grown = seen.Size > before
+	seen.Grown = seen.Size > before || seen.Restore != nil
 	if m.head != nil {
 		seen.Root = m.head.Root
 		if e, err := m.cfg.Trust.Endorse(m.head.note); err == nil {
@@ -210,7 +213,7 @@ type diskError struct{ err error }
 func (e *diskError) Error() string { return e.err.Error() }
 
 // look reads one node's head and holds it against the remembered one.
-func (m *Monitor) look(ctx context.Context, s *source) (uint64, error) {
+func (m *Monitor) look(ctx context.Context, s *source, seen *Seen) (uint64, error) {
 	raw, err := s.get(ctx, "/spine/checkpoint", verify.MaxNoteSize)
 	if err != nil {
 		return 0, err
@@ -222,22 +225,26 @@ func (m *Monitor) look(ctx context.Context, s *source) (uint64, error) {
 	if err := m.ours(h); err != nil {
 		return 0, err
 	}
+	err = m.accept(ctx, s, h)
+	if _, disk := errors.AsType[*diskError](err); err != nil && !disk {
+		err = m.followRestore(ctx, s, h, err, seen)
+	}
+	return h.Size, err
+}
+
+// accept checks a node's head against the remembered one and the trust file, and remembers the better one.
+func (m *Monitor) accept(ctx context.Context, s *source, h *head) error {
 	if m.head != nil {
 		// A contradiction is looked for before the quorum is: a head that only the log key has signed is evidence, too.
 		if err := m.compare(ctx, s, h); err != nil {
-			return h.Size, err
+			return err
 		}
 	}
 	e, err := m.cfg.Trust.Endorse(h.note)
-	if err != nil {
-		return h.Size, err
+	if err != nil || !m.better(h, e) {
+		return err
 	}
-	if m.better(h, e) {
-		if err := m.remember(h); err != nil {
-			return h.Size, err
-		}
-	}
-	return h.Size, nil
+	return m.remember(h)
 }
 
 // better says whether an endorsed head is to be remembered: it is larger, or the same and cosigned later, or by more. An empty spine is

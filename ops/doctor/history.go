@@ -2,7 +2,7 @@ package doctor
 
 // History is the result of comparing the cluster's head with the one that the caller has saved.
 type History struct {
-	Restored bool   // the saved head is from before a restore
+	Restored string // describes a signed restore since the saved head
 	Err      error  // the contradiction, or why nothing was compared
 	Accept   string // set for a contradiction: how to go on with the cluster as it is
 }
@@ -14,8 +14,8 @@ func (r *Report) CheckHistory(h History) {
 		c.fail("later kill switches, revocations and used approvals may be undone; stop the nodes, and restore the newest backup; "+h.Accept, "%v", h.Err)
 	case h.Err != nil:
 		c.notChecked("cannot compare the cluster's head with the saved one", h.Err)
-	case h.Restored:
-		c.skip("the cluster reports a restore since this machine last saw it; later runs compare with today's head")
+	case h.Restored != "":
+		c.ok("%s", h.Restored)
 	default:
 		c.ok("the cluster contradicts no head that this machine has saved")
 	}

@@ -67,6 +67,9 @@ type Head struct {
 	Size uint64 // epochs
 	Root nhi.Digest
 	Note []byte // the checkpoint
+
+	Trust   *verify.Trust // that endorses it: the one given to CheckHead, or its successor after a restore
+	Restore *Restore      // set only by the call that accepts a restore
 }
 
 // CheckHead asks the cluster for its newest published head and holds it against the one that the store remembers of this ledger:
@@ -74,6 +77,9 @@ type Head struct {
 // returns a *HeadError if the cluster contradicts what it has shown before, and a zero Head if nothing is published yet and nothing
 // was. Any other error but ErrHeadNotCompared, ErrHeadBusy and ErrHeadsFull is a reason, too, to rely on nothing: whoever serves a
 // cluster could choose it. Call it once when a client starts, and then as often as a rollback should be noticed.
+//
+// A restore or recovery that the ledger's admins have signed since the remembered head is no
+// contradiction. The trust file can be from before it.
 func (c *Client) CheckHead(ctx context.Context, s *HeadStore, t *verify.Trust) (Head, error) {
 	for range maxHeadRetries {
 		before, err := s.Head(t.LedgerID)
@@ -87,6 +93,12 @@ func (c *Client) CheckHead(ctx context.Context, s *HeadStore, t *verify.Trust) (
 		}
 		k := &headCheck{client: c, store: s, trust: t}
 		next, grown, err := k.check(ctx, before, resp.GetSpineCheckpoint())
+		if err != nil && !errors.Is(err, ErrHeadNotCompared) && !errors.Is(err, ErrHeadDamaged) {
+			next, grown, err = k.followRestore(ctx, before, resp.GetSpineCheckpoint(), err)
+		}
+		if next.Note != nil {
+			next.Trust = k.trust
+		}
 		if err != nil || !grown {
 			return next, err
 		}
@@ -137,7 +149,7 @@ func parseHead(raw []byte) (Head, *verify.Note, error) {
 	if _, ok := verify.ClusterOf(cp.Origin); !ok {
 		return Head{}, nil, fmt.Errorf("a checkpoint of %q, not of a spine", cp.Origin)
 	}
-	return Head{cp.Size, cp.Root, raw}, n, nil
+	return Head{Size: cp.Size, Root: cp.Root, Note: raw}, n, nil
 }
 
 // check returns the head that holds, and whether it is a new one to be remembered.

@@ -119,12 +119,8 @@ func everyHostIsLost(t *testing.T, c *company) {
 	o.exportKeys(t)
 	c.evidence.start(t, c, c.evidence.auditor)
 
-	// The operator's CLI has seen the lost history. It refuses the new one until its hint is followed.
-	refused := o.authority.try(t, "inference", "calls")
-	for _, path := range strings.Fields(find(t, refused.stderr, `rm -f (.+)`)) {
-		expect.NoError(t, os.RemoveAll(path))
-	}
-	expect.NoError(t, os.RemoveAll(c.admin.path(".config/creto/heads"))) // so has the admin's
+	// The operator's CLI has seen the lost history, and accepts the signed restore.
+	o.authority.creto(t, "inference", "calls")
 
 	var lostCost int64
 	for id, call := range c.bills() {
@@ -295,9 +291,6 @@ func TestLostBilling(t *testing.T) {
 	settle(again, http.StatusOK)
 	wantRefundsLeft("96")
 	o.exportKeys(t)
-	for _, path := range strings.Fields(find(t, o.authority.try(t, "ledger", "archive").stderr, `rm -f (.+)`)) {
-		expect.NoError(t, os.RemoveAll(path))
-	}
 	o.authority.creto(t, "ledger", "archive")
 	c.restore(t, backup) // as if it were botched
 	wantText(t, c.restore(t, backup), "-2.json`")

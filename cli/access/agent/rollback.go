@@ -32,8 +32,8 @@ func refuseRollback(ctx context.Context, env *cmdenv.Env) error {
 		return rollback.Failure()
 	case errors.Is(err, creto.ErrHeadDamaged):
 		env.Infof("warning: cannot check whether the cluster was rolled back: %v", err)
-	case restored:
-		env.Infof("note: the cluster reports that it was restored from a backup since this machine last saw it")
+	case restored != nil:
+		env.Infof("note: %s", restored)
 	}
 	return nil
 }

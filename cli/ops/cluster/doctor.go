@@ -178,7 +178,10 @@ func checkHistory(ctx context.Context, env *cmdenv.Env, report *doctor.Report, a
 	cl, err := env.DialNodes(ctx, addrs, 2*len(addrs))
 	if err == nil {
 		defer cl.Close()
-		h.Restored, err = env.Settings.CompareHead(ctx, cl)
+		restored, compareErr := env.Settings.CompareHead(ctx, cl)
+		if err = compareErr; restored != nil {
+			h.Restored = restored.String()
+		}
 	}
 	if rollback, ok := errors.AsType[*heads.RollbackError](err); ok {
 		h.Accept = rollback.KeepHint()

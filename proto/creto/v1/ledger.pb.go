@@ -604,9 +604,11 @@ func (x *ExportChunk) GetRead() *ReadInfo {
 }
 
 type GetTrustRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Also return restore_proof.
+	WithRestoreProof bool `protobuf:"varint,1,opt,name=with_restore_proof,json=withRestoreProof,proto3" json:"with_restore_proof,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *GetTrustRequest) Reset() {
@@ -639,6 +641,13 @@ func (*GetTrustRequest) Descriptor() ([]byte, []int) {
 	return file_creto_v1_ledger_proto_rawDescGZIP(), []int{8}
 }
 
+func (x *GetTrustRequest) GetWithRestoreProof() bool {
+	if x != nil {
+		return x.WithRestoreProof
+	}
+	return false
+}
+
 type GetTrustResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Trust string                 `protobuf:"bytes,1,opt,name=trust,proto3" json:"trust,omitempty"`
@@ -650,8 +659,11 @@ type GetTrustResponse struct {
 	// verify its successors.
 	LogKeyHandovers [][]byte     `protobuf:"bytes,4,rep,name=log_key_handovers,json=logKeyHandovers,proto3" json:"log_key_handovers,omitempty"`
 	Suites          *SuitePolicy `protobuf:"bytes,5,opt,name=suites,proto3" json:"suites,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// The admins' signed restores and recoveries, which a client verifies against the ledger ID.
+	// Empty if there was none.
+	RestoreProof  []byte `protobuf:"bytes,6,opt,name=restore_proof,json=restoreProof,proto3" json:"restore_proof,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GetTrustResponse) Reset() {
@@ -719,6 +731,13 @@ func (x *GetTrustResponse) GetSuites() *SuitePolicy {
 	return nil
 }
 
+func (x *GetTrustResponse) GetRestoreProof() []byte {
+	if x != nil {
+		return x.RestoreProof
+	}
+	return nil
+}
+
 var File_creto_v1_ledger_proto protoreflect.FileDescriptor
 
 const file_creto_v1_ledger_proto_rawDesc = "" +
@@ -771,14 +790,16 @@ const file_creto_v1_ledger_proto_rawDesc = "" +
 	"\x04data\x18\x01 \x01(\fR\x04data\x12\x12\n" +
 	"\x04done\x18\x02 \x01(\x04R\x04done\x12\x14\n" +
 	"\x05total\x18\x03 \x01(\x04R\x05total\x12&\n" +
-	"\x04read\x18\x04 \x01(\v2\x12.creto.v1.ReadInfoR\x04read\"\x11\n" +
-	"\x0fGetTrustRequest\"\xcd\x01\n" +
+	"\x04read\x18\x04 \x01(\v2\x12.creto.v1.ReadInfoR\x04read\"?\n" +
+	"\x0fGetTrustRequest\x12,\n" +
+	"\x12with_restore_proof\x18\x01 \x01(\bR\x10withRestoreProof\"\xf2\x01\n" +
 	"\x10GetTrustResponse\x12\x14\n" +
 	"\x05trust\x18\x01 \x01(\tR\x05trust\x12 \n" +
 	"\vfingerprint\x18\x02 \x01(\tR\vfingerprint\x12&\n" +
 	"\x04read\x18\x03 \x01(\v2\x12.creto.v1.ReadInfoR\x04read\x12*\n" +
 	"\x11log_key_handovers\x18\x04 \x03(\fR\x0flogKeyHandovers\x12-\n" +
-	"\x06suites\x18\x05 \x01(\v2\x15.creto.v1.SuitePolicyR\x06suites2\xe9\x02\n" +
+	"\x06suites\x18\x05 \x01(\v2\x15.creto.v1.SuitePolicyR\x06suites\x12#\n" +
+	"\rrestore_proof\x18\x06 \x01(\fR\frestoreProof2\xe9\x02\n" +
 	"\rLedgerService\x12A\n" +
 	"\bGetHeads\x12\x19.creto.v1.GetHeadsRequest\x1a\x1a.creto.v1.GetHeadsResponse\x12A\n" +
 	"\bGetProof\x12\x19.creto.v1.GetProofRequest\x1a\x1a.creto.v1.GetProofResponse\x12S\n" +
