@@ -37,7 +37,7 @@ func (s *Server) readHandler() (http.Handler, error) {
 			return
 		}
 		if r.Method == http.MethodGet && r.URL.EscapedPath() == "/spine/restore" {
-			proof, _ := s.restoreProof() // nil after an error
+			proof, _ := restoreProof(s.ledger, s.logKeyHandovers) // nil after an error
 			newest(w, "application/octet-stream", proof)
 			return
 		}

@@ -381,7 +381,7 @@ func (l *ledgerService) GetTrust(_ context.Context, req *cretov1.GetTrustRequest
 	}
 	resp := &cretov1.GetTrustResponse{Trust: string(t.Format()), Fingerprint: t.Fingerprint(), Read: read, LogKeyHandovers: handovers, Suites: suites}
 	if req.GetWithRestoreProof() {
-		resp.RestoreProof, err = l.s.restoreProof()
+		resp.RestoreProof, err = restoreProof(l.s.ledger, l.s.logKeyHandovers)
 	}
 	return resp, err
 }

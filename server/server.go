@@ -412,7 +412,7 @@ func (s *Server) open() error {
 func (s *Server) openConsensus() error {
 	has, err := consensus.HasState(s.cfg.DataDir)
 	if consensus.Unreadable(err) {
-		return s.explainLostLog(err)
+		return explainLostLog(s.ledger, s.identity.ID, s.cfg.DataDir, err)
 	} else if err != nil {
 		return err
 	}
@@ -426,7 +426,7 @@ func (s *Server) openConsensus() error {
 	switch {
 	case has:
 	case merr != nil:
-		return s.explainLostLog(errors.New("this node's Raft log is gone"))
+		return explainLostLog(s.ledger, s.identity.ID, s.cfg.DataDir, errors.New("this node's Raft log is gone"))
 	case string(start) == datadir.FirstBootstrap && s.identity.Founder:
 		for _, n := range s.identity.Genesis.Nodes {
 			bootstrap = append(bootstrap, consensus.Server{ID: n.ID.String(), Addr: n.Address, Voter: true})
@@ -453,7 +453,7 @@ func (s *Server) openConsensus() error {
 		Giving: func() bool { return s.pins.Giving() }, GrowLog: s.cfg.RaftLog.MayGrow(), // the pins are open before consensus runs
 	})
 	if consensus.Damaged(err) {
-		return s.explainLostLog(err)
+		return explainLostLog(s.ledger, s.identity.ID, s.cfg.DataDir, err)
 	} else if err != nil {
 		return err
 	}

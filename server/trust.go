@@ -41,12 +41,12 @@ func (s *Server) Trust() (*verify.Trust, error) {
 }
 
 // restoreProof returns what clients need to follow the ledger's restores, or nil if it had none.
-func (s *Server) restoreProof() ([]byte, error) {
-	handovers, err := s.logKeyHandovers()
+func restoreProof(log *ledger.Log, logKeyHandovers func() ([][]byte, error)) ([]byte, error) {
+	handovers, err := logKeyHandovers()
 	if err != nil {
 		return nil, err
 	}
-	snap, err := s.ledger.Read()
+	snap, err := log.Read()
 	if err != nil {
 		return nil, err
 	}

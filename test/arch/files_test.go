@@ -28,6 +28,7 @@ var readsOwnFiles = strings.Fields(`
 	ledger/audit/audit.go ledger/audit/cpu_linux.go ledger/monitor/monitor.go ledger/witness/read.go
 	billing/cost/rollupstore.go nhi/spiffe/ca.go sdk/go/receipts.go
 	sandbox/batch/backend/cgroup_linux.go sandbox/batch/hello/main.go sandbox/batch/spool.go sandbox/batch/oci/run_linux.go
+	meter/enforce/spentfile.go meter/enforce/spentfile_linux.go
 	cmd/verifypage/main.go`)
 
 var unlimitedRead = regexp.MustCompile(`os\.ReadFile\(|tls\.LoadX509KeyPair\(`)
