@@ -96,14 +96,14 @@ func (o *OfflineLog) Entries(from, to uint64, fn func(e OfflineEntry) error) err
 	return nil
 }
 
-// Continue appends a configuration with these voters, alone, and one command, in a term of their own. From the next start on nobody else
+// Continue appends a configuration with these voters, alone, and some commands, in a term of their own. From the next start on nobody else
 // is asked for a vote, so everything in the log will be committed. after is the index of the last entry, as the caller has seen it.
 //
 // The term is written first: a crash in between leaves the log as it was, in a later term in which nobody was voted for.
 //
-// A log that begins so goes on from a state that is in no log. Its nodes drop what comes before that command as soon as it is in their
+// A log that begins so goes on from a state that is in no log. Its nodes drop what comes before the first command as soon as it is in their
 // state, so that a member that joins with nothing is given the state instead of the log.
-func (o *OfflineLog) Continue(after uint64, voters []Server, command []byte) error {
+func (o *OfflineLog) Continue(after uint64, voters []Server, commands ...[]byte) error {
 	_, last, term, err := o.Bounds()
 	if err != nil {
 		return err
@@ -111,7 +111,7 @@ func (o *OfflineLog) Continue(after uint64, voters []Server, command []byte) err
 	if last != after {
 		return fmt.Errorf("continue log: its last entry is %d, not %d", last, after)
 	}
-	return appendContinuation(o.wal, last, term, voters, command)
+	return appendContinuation(o.wal, last, term, voters, commands...)
 }
 
 func configurationOf(voters []Server) (c raft.Configuration) {
@@ -122,7 +122,7 @@ func configurationOf(voters []Server) (c raft.Configuration) {
 }
 
 // appendContinuation writes the entries of [OfflineLog.Continue] after the entry last of a term.
-func appendContinuation(wal *walStore, last, term uint64, voters []Server, command []byte) error {
+func appendContinuation(wal *walStore, last, term uint64, voters []Server, commands ...[]byte) error {
 	current, err := wal.GetUint64(keyCurrentTerm)
 	if err != nil {
 		return fmt.Errorf("read term: %w", err)
@@ -137,11 +137,11 @@ func appendContinuation(wal *walStore, last, term uint64, voters []Server, comma
 			return fmt.Errorf("write beginning of log: %w", err)
 		}
 	}
-	err = wal.StoreLogs([]*raft.Log{
-		{Index: last + 1, Term: term, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(configurationOf(voters))},
-		{Index: last + 2, Term: term, Type: raft.LogCommand, Data: command},
-	})
-	if err != nil {
+	logs := []*raft.Log{{Index: last + 1, Term: term, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(configurationOf(voters))}}
+	for i, command := range commands {
+		logs = append(logs, &raft.Log{Index: last + 2 + uint64(i), Term: term, Type: raft.LogCommand, Data: command})
+	}
+	if err := wal.StoreLogs(logs); err != nil {
 		return fmt.Errorf("append to log: %w", err)
 	}
 	return nil

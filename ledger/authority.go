@@ -52,6 +52,8 @@ type Authority struct {
 
 	stopped *Decision // see stopRefusal
 	atEdge  bool      // Authorize made it, before the event was proposed
+	// recorded is the verdict of an event in one of a restore's own commands, and otherwise nil.
+	recorded *Verdict
 }
 
 // Errors of events that leave no trace: no row and no leaf.
@@ -76,6 +78,8 @@ func (au *authority) behind(a *Authority, v View, k *Kind, ev *nhi.Event, key nh
 	}
 	if index, ok := confirmedBy(v, ev); ok {
 		err = a.throughConfirmation(v, k, ev, index, at)
+	} else if a.recorded != nil {
+		return a.throughRestore(v, k, ev)
 	} else if isLostUsage(v, ev) {
 		err = a.throughLostUsage(v, k, ev, at)
 	} else if ev.Gateway != nil {

@@ -113,8 +113,19 @@ func (a *apply) order(sys *tenantState, raw []byte) (EventResult, error) {
 	return a.event(sys, &incoming{env: env, least: least, command: CommandActivate})
 }
 
-// raise raises the active level by one and says so in the system log.
+// raise raises the active level by one, and records a restore that the earlier level could not.
 func (a *apply) raise(sys *tenantState, cause *verify.Cause) error {
+	if err := a.nextLevel(sys, cause); err != nil || a.meta.Active != level.Resilience {
+		return err
+	}
+	if r, ok := sys.view.findRestore(); ok {
+		return a.recordRestore(r)
+	}
+	return nil
+}
+
+// nextLevel raises the active level by one and says so in the system log.
+func (a *apply) nextLevel(sys *tenantState, cause *verify.Cause) error {
 	next := a.meta.Active + 1
 	if next > a.cfg.Level {
 		return fmt.Errorf("active level rises to %d, this binary knows %d", next, a.cfg.Level)
@@ -126,11 +137,6 @@ func (a *apply) raise(sys *tenantState, cause *verify.Cause) error {
 	a.meta.Active = next
 	for _, ts := range a.touched {
 		ts.view.active = next
-	}
-	if next == level.Resilience {
-		if r, ok := sys.view.findRestore(); ok {
-			return a.recordRestore(r)
-		}
 	}
 	return nil
 }

@@ -70,6 +70,10 @@ type Continuation struct {
 	Nonce     [16]byte    `cbor:"17,keyasint"`
 	// StopAgents sets the kill switch of every tenant. It needs level.Resilience.
 	StopAgents bool `cbor:"18,keyasint,omitzero"`
+	// Level is the feature level to which a restore raises the ledger. It is zero, or at least level.RestoreReviews.
+	Level uint32 `cbor:"19,keyasint,omitzero"`
+	// Recorded is how many commands after a restore record what it has lost. It needs Level.
+	Recorded uint64 `cbor:"20,keyasint,omitzero"`
 }
 
 // TailEntry is one Raft entry that may not have been committed.
@@ -128,6 +132,8 @@ func (c *Continuation) Check() error {
 		return bad("creation time %d", c.Created)
 	case c.Applied > c.Last || len(c.Tail) > MaxTail || uint64(len(c.Tail)) > c.TailCount || c.TailCount > c.Last-c.Applied:
 		return bad("a tail of %d entries between %d and %d", c.TailCount, c.Applied, c.Last)
+	case c.Level != 0 && (c.Level < level.RestoreReviews || c.How != Restored) || c.Level == 0 && c.Recorded != 0:
+		return bad("feature level %d with %d recorded commands", c.Level, c.Recorded)
 	}
 	for i, id := range c.Voters {
 		if id.IsZero() || i > 0 && bytes.Compare(c.Voters[i-1][:], id[:]) >= 0 {
@@ -256,7 +262,7 @@ func (c *Continuation) from(id nhi.Digest, m *store.Meta) error {
 	switch {
 	case c.LedgerID != id:
 		return fmt.Errorf("%w: it is of ledger %x", ErrContinuation, c.LedgerID[:8])
-	case c.StopAgents && m.Active < level.Resilience:
+	case c.StopAgents && max(m.Active, c.Level) < level.Resilience:
 		return fmt.Errorf("%w: stopping agents requires feature level %d, but the ledger is at level %d", ErrContinuation, level.Resilience, m.Active)
 	case c.How == Restored && (m.Applied != 0 || m.State != c.StateHash || m.Epoch != c.Epoch):
 		return fmt.Errorf("%w: the state is at %d (%x), not the backup's (%x)", ErrContinuation, m.Applied, m.State[:8], c.StateHash[:8])
@@ -283,7 +289,7 @@ func (a *apply) goOn(raw []byte) (ContinueResult, error) {
 	if err != nil {
 		return ContinueResult{}, err
 	}
-	if err := agreed(sys.view, signed, a.genesis, &a.auth); err != nil {
+	if err := agreed(sys.view, signed, a.genesis, &a.auth); err != nil && !a.cfg.Rehearsal {
 		return ContinueResult{}, err
 	}
 	if err := c.from(a.id, &a.meta); err != nil {
@@ -309,6 +315,14 @@ func (a *apply) goOn(raw []byte) (ContinueResult, error) {
 			return ContinueResult{}, fmt.Errorf("%s: %w", kind, err)
 		}
 		a.bump(sys, d.Bump)
+	}
+	for a.meta.Active < c.Level {
+		if err := a.nextLevel(sys, &verify.Cause{Kind: verify.CauseCommand}); err != nil {
+			return ContinueResult{}, err
+		}
+	}
+	if a.meta.Active >= level.RestoreReviews {
+		a.setRecordedUntil(a.entry.Index + c.Recorded)
 	}
 	if a.meta.Active >= level.Resilience {
 		err = a.recordRestore(restore)

@@ -1,6 +1,7 @@
 package ledger
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -233,6 +234,9 @@ func (a *apply) event(ts *tenantState, in *incoming) (EventResult, error) {
 	self, err := a.selfRegistration(v, ev, in.env.KeyID)
 	if err != nil {
 		return invalid(err)
+	}
+	if isLostUsage(v, ev) && a.isRecording() {
+		in.auth.recorded = cmp.Or(in.verdict, &noVerdict)
 	}
 	if !self {
 		if err := a.auth.behind(&in.auth, v, &in.kind.Kind, ev, in.env.KeyID, a.now().Time); err != nil {

@@ -58,6 +58,9 @@ type Config struct {
 	// Skips are signed orders to step over a command, see SignedSkip; optional.
 	Skips [][]byte
 
+	// Rehearsal accepts a continuation that no admin has signed yet. It is only for a scratch copy.
+	Rehearsal bool
+
 	// Level is the highest feature level that the kinds know; optional: SupportedLevel. Tests raise it to stand for a binary of
 	// tomorrow.
 	Level uint32

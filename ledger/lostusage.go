@@ -13,7 +13,7 @@ import (
 
 // TableLostUsage maps a [nhi.LostUsageToken] to a [LostUsage]. A handler creates the rows, and the
 // ledger deletes each when it applies the event. The row with the empty key is the last [Restore].
-const TableLostUsage = tableRestore
+const TableLostUsage = TableRestore
 
 // ErrNotQueued says that a node signed lost usage that is not, or no longer, waiting to be recorded.
 var ErrNotQueued = errors.New("event is not lost usage that waits to be recorded again")
@@ -37,7 +37,7 @@ func (u *LostUsage) Write(token nhi.Digest) Write {
 // QueuedLostUsage returns the payloads of the first events that wait to be signed, in their order.
 func QueuedLostUsage(v View, limit int) (payloads [][]byte) {
 	v.Scan(TableLostUsage, nil, nil, false, func(key, value []byte) bool {
-		if len(key) > 0 {
+		if len(key) == len(nhi.Digest{}) {
 			var u LostUsage
 			if err := canon.Unmarshal(bytes.Clone(value), &u); err != nil {
 				store.Must(store.Corrupt("lost usage: %v", err))

@@ -18,8 +18,9 @@ import (
 // Restore.
 const KindTenantRestored = "system.tenant.restored"
 
-// tableRestore has a log's last Restore under the empty key. See also TableLostUsage.
-const tableRestore Table = 0x98
+// TableRestore has a log's last Restore under the empty key, and its pending Review. See also
+// TableLostUsage.
+const TableRestore Table = 0x98
 
 // Restore is a restore from a backup or a recovery from quorum loss, as one log records it. What
 // happened after Cutoff is unknown.
@@ -56,7 +57,7 @@ func LastRestore(v View) (Restore, bool) {
 	if v.Active() < level.Resilience {
 		return Restore{}, false
 	}
-	value, ok := v.Get(tableRestore, nil)
+	value, ok := v.Get(TableRestore, nil)
 	if !ok {
 		return Restore{}, false
 	}
@@ -120,7 +121,7 @@ func newRestore(signed *SignedContinuation, c *Continuation, index uint64, at in
 
 // recordRestore stores the system log's Restore, and records it in every tenant that it concerns.
 func (a *apply) recordRestore(r Restore) error {
-	a.x.Set(store.RowKey(nil, byte(tableRestore), SystemSlot, nil), canon.MustMarshal(r))
+	a.x.Set(store.RowKey(nil, byte(TableRestore), SystemSlot, nil), canon.MustMarshal(r))
 	names := slices.Sorted(maps.Keys(a.handlers))
 	for slot := uint32(SystemSlot + 1); slot < a.meta.Slots; slot++ {
 		ts, err := a.tenant(slot)
@@ -144,7 +145,14 @@ func (a *apply) restoreTenant(ts *tenantState, r Restore, handlers []string) err
 	if err := a.systemLeaf(ts, &SystemLeaf{Kind: KindTenantRestored, Body: body}, &verify.Cause{Kind: verify.CauseCommand}, nhi.ID{}); err != nil {
 		return err
 	}
-	a.x.Set(store.RowKey(nil, byte(tableRestore), ts.Slot, nil), body)
+	a.x.Set(store.RowKey(nil, byte(TableRestore), ts.Slot, nil), body)
+	if r.Stopped && a.meta.Active >= level.RestoreReviews {
+		// The changes that an earlier restore has listed still need their review.
+		if _, pending := PendingReview(ts.view); !pending {
+			w := Review{Since: r.Index}.Write()
+			a.x.Set(store.RowKey(nil, byte(w.Table), ts.Slot, w.Key), w.Value)
+		}
+	}
 	for _, name := range handlers {
 		h := a.handlers[name]
 		restorer, ok := h.Handler.(Restorer)

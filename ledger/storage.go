@@ -37,7 +37,7 @@ func (e *StorageLimitError) Error() string {
 // stopRefusal returns the refusal of a kill switch that keeps the signer from storing an event's
 // addenda, or nil. A switch does not keep people and services from administering and reporting.
 func (l *Log) stopRefusal(v View, k *Kind, ev *nhi.Event, by *Authority) *Decision {
-	if len(ev.Addenda) == 0 || v.Active() < level.StorageLimits || l.cfg.Stopped == nil || by.Signer == nil {
+	if len(ev.Addenda) == 0 || v.Active() < level.StorageLimits || l.cfg.Stopped == nil || by.Signer == nil || by.Lost != nil {
 		return nil
 	}
 	signer, work := by.Signer.Identity.Type, k.Class == Ask && k.Right.Roles.Has(roles.Agent)

@@ -106,7 +106,7 @@ var _ ledger.Handler = (*Oversight)(nil)
 
 // New returns an Oversight.
 func New(cfg Config) *Oversight {
-	o := &Oversight{cfg: cfg, tables: Tables()}
+	o := &Oversight{cfg: cfg, tables: append(Tables(), ledger.TableRestore)}
 	if cfg.Reserver != nil {
 		o.tables = append(o.tables, cfg.Reserver.Tables()...)
 	}

@@ -134,6 +134,15 @@ func decideStop(v ledger.View, by *people.Actor, b *kind.StopBody, at int64) led
 	if !b.Resume {
 		write.Delete, write.Value = false, canon.MustMarshal(Stop{Agent: b.Agent, By: by.ID, Index: v.NextIndex(), Time: at, Reason: b.Reason})
 	}
+	writes := []ledger.Write{write}
+	if review, pending := ledger.PendingReview(v); pending && b.Resume && b.Agent.IsZero() {
+		if review.Changes > 0 {
+			return refuse(verify.OutcomeConflict, kind.Refusal{
+				Reason: kind.ReasonStopped, Hint: "a restore has undone later changes; repeat or drop them on the console's Restore page, which also lets agents resume",
+			})
+		}
+		writes = append(writes, ledger.EndReview())
+	}
 	// Policy verdicts depend on the switch, so those in flight must be made again.
-	return ledger.Decision{Writes: []ledger.Write{write}, Bump: ledger.BumpEntities}
+	return ledger.Decision{Writes: writes, Bump: ledger.BumpEntities}
 }

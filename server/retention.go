@@ -119,6 +119,12 @@ func (s *Server) retentionSteps() (steps []retentionStep, err error) {
 		}
 		for _, t := range tenants {
 			after = t.Slot
+			// A restore can have lost a legal hold or an invoice.
+			if paused, err := awaitsReview(snap, t); err != nil {
+				return nil, err
+			} else if paused {
+				continue
+			}
 			classes, err := snap.PruneDue(t, s.now())
 			if err != nil {
 				return nil, err
@@ -143,6 +149,15 @@ func (s *Server) retentionSteps() (steps []retentionStep, err error) {
 			}
 		}
 	}
+}
+
+func awaitsReview(snap *ledger.Snapshot, t ledger.Tenant) (pending bool, _ error) {
+	v, err := snap.View(t)
+	if err != nil {
+		return false, err
+	}
+	err = ledger.Guard(func() error { pending = ledger.AwaitsReview(v); return nil })
+	return pending, err
 }
 
 // rotationOnly keeps an error of the rotation back while there is something else to do.

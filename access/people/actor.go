@@ -43,7 +43,8 @@ func Authenticate(v ledger.View, ev *ledger.Event, at int64, act kind.Act) (*Act
 	case ev.Confirmed:
 		a.Assurance = kind.AssurancePasskey
 	case !ev.SignerSystem:
-		if ev.Gateway == nil && ev.Link.IsZero() {
+		byRestore := ev.Lost && a.Type == registry.Authority // see ledger.LostStop
+		if (ev.Gateway == nil || byRestore) && ev.Link.IsZero() {
 			a.Assurance = kind.AssuranceKey
 		}
 	case by.Assurance == 0 || by.Assurance > kind.AssurancePasskey:

@@ -22,6 +22,8 @@ var table = map[string]Row{
 	"change.request":              {Exempt: Always},
 	"change.second":               {Confirmable: 8, Confirmed: Directly, Exempt: Always},
 	"change.settings":             {Recorded: 7, Confirmable: 8, Confirmed: UnderTwoAdmins, Exempt: ByBody},
+	"restore.change":              {Exempt: Always},
+	"restore.review":              {Confirmable: 9, Confirmed: Directly},
 	"setup.emergency":             {Exempt: Always},
 	"setup.operator":              {Exempt: Always},
 	"setup.run":                   {Exempt: Always},

@@ -11,6 +11,8 @@ import (
 
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/backup"
+	"github.com/creto-systems/creto/ledger/keyring"
+	"github.com/creto-systems/creto/ledger/restorelog"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
@@ -79,6 +81,42 @@ func (f *Fixture) continueFrom(b *backup.Backup, options []func(*ledger.Continua
 			ID: f.Node.ID, Suite: key.Suite(), Public: key.Bytes(), Ed: f.NodeEd.Public().(ed25519.PublicKey), PQ: f.NodePQ.Public(), Address: "127.0.0.1:7001",
 		}},
 	}, options)
+}
+
+// RestoreRecording is a restore as the commands make it: it raises the level, stops all agents, and lets
+// record write what was lost. restored is the state before the restore. keys is the keyring, or nil.
+func (f *Fixture) RestoreRecording(state, keys []byte, kek keyring.KEK, record func(w *restorelog.Writer, restored *ledger.Snapshot)) {
+	f.T.Helper()
+	load := func() *backup.Backup {
+		if keys == nil {
+			return f.load(state, nil)
+		}
+		return f.load(state, bytes.NewReader(keys))
+	}
+	f.Config.Rehearsal = true
+	load()
+	scratch := f.Log
+	f.Config.Rehearsal = false
+	var commands [][]byte
+	f.continueFrom(load(), []func(*ledger.Continuation){func(c *ledger.Continuation) {
+		c.StopAgents, c.Level = true, ledger.SupportedLevel
+		w, err := restorelog.Begin(restorelog.Config{
+			Scratch: scratch, Statement: *c, Node: f.Node.ID, Key: f.Node.Key, KEK: kek,
+			Emit: func(command []byte) error { commands = append(commands, command); return nil },
+		})
+		if err != nil {
+			f.T.Fatalf("rehearse the restore: %v", err)
+		}
+		restored := f.Read()
+		defer f.close(restored)
+		record(w, restored)
+		c.Recorded = w.Commands()
+	}})
+	for _, command := range commands {
+		if _, err := f.TryApplyRaw(command); err != nil {
+			f.T.Fatalf("apply a recorded command: %v", err)
+		}
+	}
 }
 
 // Recover continues after a loss of quorum, with Node as the only voter.

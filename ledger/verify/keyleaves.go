@@ -143,6 +143,8 @@ type (
 		Created   int64      `cbor:"16,keyasint"`
 		Nonce     [16]byte   `cbor:"17,keyasint"`
 		Stop      bool       `cbor:"18,keyasint,omitzero"`
+		Level     uint64     `cbor:"19,keyasint,omitzero"`
+		Recorded  uint64     `cbor:"20,keyasint,omitzero"`
 	}
 	keyTail struct {
 		Index  uint64     `cbor:"1,keyasint"`
