@@ -1,6 +1,7 @@
 package billing
 
 import (
+	"cmp"
 	"encoding/binary"
 	"fmt"
 
@@ -48,26 +49,6 @@ type Billed struct {
 	To     int64  `cbor:"1,keyasint"` // ns
 	Number string `cbor:"2,keyasint"`
 }
-
-type seriesRow struct {
-	N uint64 `cbor:"1,keyasint"`
-}
-
-// next gives the next number of a series. It is taken only if the event is accepted, because only then the write is made: a series has
-// no gaps.
-func next(v ledger.View, series string) (number string, w ledger.Write) {
-	n := lastNumber(v, series) + 1
-	return formatNumber(series, n), rows.Put(TableSeries, []byte(series), &seriesRow{n})
-}
-
-func lastNumber(v ledger.View, series string) uint64 {
-	if last, ok := rows.Get[seriesRow](v, TableSeries, []byte(series)); ok {
-		return last.N
-	}
-	return 0
-}
-
-func formatNumber(series string, n uint64) string { return fmt.Sprintf("%s-%06d", series, n) }
 
 func billedKey(customer nhi.ID, from int64) []byte {
 	return binary.BigEndian.AppendUint64(customer[:len(customer):len(customer)], uint64(from))
@@ -135,11 +116,7 @@ func (h Billing) issue(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.
 	if d := keepOrder(v, b); !d.Outcome.Accepted() {
 		return d
 	}
-	series := b.Series
-	if series == "" {
-		series = kind.InvoiceSeries
-	}
-	number, taken := next(v, series)
+	number, taken := next(v, cmp.Or(b.Series, kind.InvoiceSeries))
 	drawn := h.drawDown(v, b, number, at)
 	if !drawn.Outcome.Accepted() {
 		return drawn
@@ -192,11 +169,7 @@ func credit(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.Decision {
 		return meter.Refuse(verify.OutcomeConflict, fmt.Sprintf("the amount is above what is left of the invoice: %d of %d, in the smallest unit of %s",
 			row.Body.Total-row.Credited, row.Body.Total, row.Body.Currency))
 	}
-	series := b.Series
-	if series == "" {
-		series = kind.CreditSeries
-	}
-	number, taken := next(v, series)
+	number, taken := next(v, cmp.Or(b.Series, kind.CreditSeries))
 	index, changed := v.NextIndex(), *row
 	changed.Credited += b.Amount
 	return ledger.Decision{

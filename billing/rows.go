@@ -13,7 +13,7 @@ const (
 	TableBook  ledger.Table = 0x60 // hash ‖ 0 ‖ index → Book
 	TableForce ledger.Table = 0x61 // id ‖ 0 ‖ since when it holds ‖ index of its activation → hash
 
-	TableSeries  ledger.Table = 0x62 // series → the last number that was given
+	TableSeries  ledger.Table = 0x62 // series → the last number that was given; see also suffixKey
 	TableInvoice ledger.Table = 0x63 // number ‖ 0 ‖ index → Invoice
 	TableBilled  ledger.Table = 0x64 // customer ‖ beginning of a period → Billed; none of a void invoice
 	TableCredit  ledger.Table = 0x65 // invoice's number ‖ 0 ‖ index → Credit

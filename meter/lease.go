@@ -24,7 +24,7 @@ const (
 	crowdParts = 128
 )
 
-// hintLostLease leaves out earlier settlements, because `creto usage restore` counts those.
+// hintLostLease leaves out earlier settlements, because the restore records those again.
 const hintLostLease = "the lease is unknown; if a restore has lost it, reserve again, with the same idempotency key if there was one, and report only what you had not settled"
 
 // leaseByToken is the optional last byte of a lease's row.

@@ -39,11 +39,11 @@ func decideRenumber(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.Dec
 	return ledger.Decision{Outcome: verify.OutcomeAccepted, Writes: []ledger.Write{{Table: TableLease, Value: ids.Encode()}}}
 }
 
-// Restored starts a new range of lease IDs in a tenant that has renumbered them.
+// Restored starts a new range of lease IDs.
 func (m *Meter) Restored(v ledger.View, r ledger.Restore) ledger.Decision {
-	ids := LeaseIDs(v).Restored(r.Index, r.Resumed)
-	if len(ids) == 0 {
+	ids := LeaseIDs(v)
+	if len(ids) == 0 && v.Active() < level.RestoreSeries {
 		return ledger.Decision{}
 	}
-	return ledger.Decision{Writes: []ledger.Write{{Table: TableLease, Value: ids.Encode()}}}
+	return ledger.Decision{Writes: []ledger.Write{{Table: TableLease, Value: ids.Restored(r.Index, r.Resumed).Encode()}}}
 }

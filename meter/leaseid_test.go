@@ -33,17 +33,17 @@ func (w *world) renumber() ledger.EventResult {
 }
 
 func TestLostLeaseCannotChargeALaterOne(t *testing.T) {
-	t.Run("renumbered before the backup", func(t *testing.T) { testLostLeases(t, true) })
-	t.Run("renumbered after each restore", func(t *testing.T) { testLostLeases(t, false) })
+	t.Run("renumbered at level 8", func(t *testing.T) { testLostLeases(t, level.LeaseIDs) })
+	t.Run("by default", func(t *testing.T) { testLostLeases(t, level.RestoreSeries) })
 }
 
 // Both restores start from one backup, so all three branches grant leases at the same indexes.
-func testLostLeases(t *testing.T, inAdvance bool) {
-	w := newWorldAt(t, level.LeaseIDs)
+func testLostLeases(t *testing.T, active uint32) {
+	w := newWorldAt(t, active)
 	w.limit(1000, kind.Block)
 	a := w.agent("agent")
 	kept := a.reserve()
-	if inAdvance {
+	if active < level.RestoreSeries {
 		w.f.Accepted(w.renumber())
 	}
 	backup := w.f.Backup()
@@ -54,9 +54,6 @@ func testLostLeases(t *testing.T, inAdvance bool) {
 		}
 		w.f.Now += int64(time.Second)
 		w.f.Restore(backup)
-		if !inAdvance {
-			w.f.Accepted(w.renumber())
-		}
 	}
 	later := make([]uint64, 10)
 	for i := range later {
@@ -76,8 +73,7 @@ func testLostLeases(t *testing.T, inAdvance bool) {
 	}
 }
 
-// Release 0.7 documents this.
-func TestLeaseIDStaysTheIndexByDefault(t *testing.T) {
+func TestLeaseIDStaysTheIndexBelowLevel9(t *testing.T) {
 	for _, active := range []uint32{level.V7, level.LeaseIDs} {
 		w := newWorldAt(t, active)
 		a := w.agent("agent")

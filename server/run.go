@@ -12,7 +12,6 @@ import (
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc"
 
-	"github.com/creto-systems/creto/billing/lost"
 	"github.com/creto-systems/creto/consensus"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/sandbox/runapi"
@@ -66,7 +65,6 @@ func (s *Server) Run(ctx context.Context) error {
 	service("cost rollups", s.prepareRollups)
 	service("repricing", s.repriceBudgets)
 	service("void approval requests", newVoidLeader(s).Run)
-	service("lost usage", (&lost.Leader{Log: s.ledger, Leading: s.raft.Leading, Submit: signer{s}.submitLost, Logger: s.log}).Run)
 	service("change requests", s.commitChanges)
 	task("certificates", s.renewal)
 	task("log keys", s.logKeys.Run)

@@ -7,15 +7,12 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/creto-systems/creto/billing"
 	"github.com/creto-systems/creto/billing/invoicing"
-	"github.com/creto-systems/creto/billing/lost"
 	"github.com/creto-systems/creto/cli/cmdenv"
 	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/cli/signing"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
-	"github.com/creto-systems/creto/nhi/canon"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
@@ -189,16 +186,12 @@ func newInvoiceListCmd(env *cmdenv.Env) *cobra.Command {
 
 // newInvoiceMoveCmd is a command that says what happened to an invoice.
 func newInvoiceMoveCmd(env *cmdenv.Env, name, verb, short, long string) *cobra.Command {
-	b, isLost := kind.MoveBody{}, false
+	var b kind.MoveBody
 	c := &cobra.Command{
 		Use: verb + " NUMBER", Short: short, Long: long, Example: "  creto invoice " + verb + " INV-000007 --reason 'ticket 4711' --as ada", Args: cmdenv.ExactArgs("NUMBER"),
 		RunE: func(c *cobra.Command, args []string) error {
 			b.Number = args[0]
 			body, err := b.Encode()
-			if isLost {
-				number := &billing.Lost{Number: b.Number}
-				name, body, err = lost.KindNumber, canon.MustMarshal(number), lost.CheckNumber(number)
-			}
 			if err != nil {
 				return exit.UsageError(err)
 			}
@@ -212,10 +205,6 @@ func newInvoiceMoveCmd(env *cmdenv.Env, name, verb, short, long string) *cobra.C
 		},
 	}
 	c.Flags().StringVar(&b.Reason, "reason", "", "reason; stored permanently, so omit personal data")
-	if name == kind.InvoiceVoid {
-		c.Flags().BoolVar(&isLost, "lost", false, "as a tenant admin, void a number that a restore has lost, and the unused ones before it")
-		c.MarkFlagsMutuallyExclusive("lost", "reason")
-	}
 	return c
 }
 

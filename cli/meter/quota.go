@@ -105,7 +105,7 @@ reserves part of a quota, so that its holder can spend without contacting the cl
 		env.CompleteFirst(newQuotaRaiseCmd(env), cmdenv.CompleteAccounts), env.CompleteFirst(newQuotaRequestCmd(env), cmdenv.CompleteAccounts),
 		env.CompleteFirst(newQuotaGrantCmd(env), cmdenv.CompleteAccounts), env.CompleteFirst(newQuotaShareCmd(env), cmdenv.CompleteAccounts),
 		newQuotaReserveCmd(env), newQuotaSettleCmd(env), newQuotaCloseCmd(env),
-		newQuotaReservationsCmd(env), newQuotaReleaseCmd(env), newQuotaRenumberCmd(env),
+		newQuotaReservationsCmd(env), newQuotaReleaseCmd(env),
 		env.CompleteFirst(newQuotaCorrectCmd(env), cmdenv.CompleteAccounts))
 }
 

@@ -39,7 +39,7 @@ func (u usageRow) QuietID() string { return u.Sum.String() }
 
 // NewUsageCmd returns the "creto usage" command group.
 func NewUsageCmd(env *cmdenv.Env) *cobra.Command {
-	return cmdenv.Group("usage", "Record and query usage", "", newUsageAddCmd(env), newUsageReverseCmd(env), newUsageImportCmd(env), newUsageRestoreCmd(env), newUsageQueryCmd(env), newUsageTreeCmd(env), newUsageCostCmd(env), newUsageStatementCmd(env), newUsageProveCmd(env), newUsageWatchCmd(env))
+	return cmdenv.Group("usage", "Record and query usage", "", newUsageAddCmd(env), newUsageReverseCmd(env), newUsageImportCmd(env), newUsageQueryCmd(env), newUsageTreeCmd(env), newUsageCostCmd(env), newUsageStatementCmd(env), newUsageProveCmd(env), newUsageWatchCmd(env))
 }
 
 func newUsageAddCmd(env *cmdenv.Env) *cobra.Command {

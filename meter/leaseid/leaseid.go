@@ -1,9 +1,9 @@
 // Package leaseid maps between the ID of a lease and the index of the leaf that granted it.
 //
-// The two are equal by default. A restored log gives the indexes of its lost leaves to new ones, while
-// the holders of lost leases may still settle. So a tenant can renumber its leases. That and each later
-// restore start a new range of IDs, at their time in microseconds. This is above every earlier ID on
-// every branch of the log, because no log gains a million leaves per second.
+// The two are equal at first. A restored log gives the indexes of its lost leaves to new ones, while
+// the holders of lost leases may still settle. So each restore starts a new range of IDs, at its time
+// in microseconds. This is above every earlier ID on every branch of the log, because no log gains a
+// million leaves per second.
 package leaseid
 
 import (
@@ -25,7 +25,7 @@ const (
 // is in the year 2005.
 func IsIndex(id uint64) bool { return id < 1<<50 }
 
-// Ranges has a start for the renumbering of a log and for each later restore. It is empty by default.
+// Ranges has a start for each restore. At feature level 8, only a quota.renumber event adds the first.
 type Ranges []start
 
 // start is the leaf that began a range, and the ID that stands for its index.
@@ -36,18 +36,11 @@ func (r Ranges) Renumbered(leaf uint64, time int64) Ranges {
 	if len(r) > 0 {
 		return r
 	}
-	return r.add(leaf, time)
+	return r.Restored(leaf, time)
 }
 
-// Restored starts another range at a restore, if the log was renumbered.
+// Restored starts another range at a restore.
 func (r Ranges) Restored(leaf uint64, time int64) Ranges {
-	if len(r) == 0 {
-		return r
-	}
-	return r.add(leaf, time)
-}
-
-func (r Ranges) add(leaf uint64, time int64) Ranges {
 	first := min(uint64(max(time, 0))/1000, maxFirst)
 	return append(slices.Clip(r), start{leaf, max(first, r.ID(leaf, 0))})
 }

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// Restores continue from any earlier state of any branch, and each is followed by a renumbering.
+// Restores continue from any earlier state of any branch.
 func TestNoBranchReusesAnID(t *testing.T) {
 	type state struct {
 		ids    Ranges
@@ -26,7 +26,7 @@ func TestNoBranchReusesAnID(t *testing.T) {
 				backups = append(backups, state{log.ids, log.size, slices.Clone(log.leases)})
 			case 1:
 				b := backups[r.IntN(len(backups))]
-				stored, err := Decode(b.ids.Restored(b.size, now).Renumbered(b.size, now).Encode())
+				stored, err := Decode(b.ids.Restored(b.size, now).Encode())
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -48,8 +48,8 @@ func TestNoBranchReusesAnID(t *testing.T) {
 	}
 }
 
-func TestIDIsTheIndexUnlessRenumbered(t *testing.T) {
-	ids := Ranges(nil).Restored(3, int64(time.Hour))
+func TestIDIsTheIndexBeforeTheFirstRestore(t *testing.T) {
+	ids := Ranges(nil).Restored(8, int64(time.Hour))
 	if first, second := ids.ID(7, 0), ids.ID(7, 1); first != 7 || second != 7+1<<53 {
 		t.Errorf("got IDs %d and %d, want 7 and 7 + 2^53", first, second)
 	}
@@ -60,7 +60,7 @@ func TestWrongClocksKeepIDsAscendingAndExactInJSON(t *testing.T) {
 	last := uint64(0)
 	for i, at := range []int64{-1, math.MaxInt64, 0, math.MaxInt64} {
 		restore := uint64(10 * (i + 1))
-		ids = ids.Restored(restore, at).Renumbered(restore, at)
+		ids = ids.Restored(restore, at)
 		id := ids.ID(restore+1, 0)
 		if id <= last || id >= 1<<53-1 || ids.Leaf(id) != restore+1 {
 			t.Errorf("restore at %d: got ID %d of leaf %d after ID %d", at, id, ids.Leaf(id), last)

@@ -22,7 +22,6 @@ type planners struct {
 	requests  *requestPlanner
 	people    *peoplePlanner
 	twoAdmins *twoAdminsPlanner
-	restore   *restorePlanner
 
 	merger *merger
 }
@@ -50,7 +49,6 @@ func newPlanners(ctx context.Context, s *session, m *merger) (*planners, error) 
 		requests:  &requestPlanner{session: s, merger: m, findPeople: people.findPeople, newWorkloads: newWorkloads},
 		people:    people,
 		twoAdmins: &twoAdminsPlanner{s, m},
-		restore:   &restorePlanner{s, m},
 		merger:    m,
 	}, nil
 }
@@ -58,7 +56,6 @@ func newPlanners(ctx context.Context, s *session, m *merger) (*planners, error) 
 // plan returns all items, in the order in which they are applied.
 func (p *planners) plan(ctx context.Context) (items []*planItem, _ error) {
 	for _, plan := range []func(context.Context) ([]*planItem, error){
-		p.restore.planLostNumbers, // first, because somebody can be about to issue an invoice
 		p.settings.planSettings,
 		p.retention.planRetention,
 		p.settings.planGateway,

@@ -4,17 +4,10 @@ import (
 	"cmp"
 	"context"
 	"crypto/sha256"
-	"errors"
 	"fmt"
-	"io/fs"
-	"os"
-	"path/filepath"
-	"time"
 
-	"github.com/creto-systems/creto/access/change"
 	access "github.com/creto-systems/creto/access/kind"
 	"github.com/creto-systems/creto/access/names"
-	"github.com/creto-systems/creto/billing/lost"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/adminkinds"
 	"github.com/creto-systems/creto/nhi"
@@ -83,60 +76,4 @@ func (t *rulePlanner) teamsOfSetup(ctx context.Context, rules *access.RulesBody)
 		own[id] = renamedByRequest || t.teams.of(cmp.Or(entry.OriginalName, entry.Name)) == id
 	}
 	return own, nil
-}
-
-// restorePlanner plans what a restore has left to setup.
-type restorePlanner struct {
-	*session
-	*merger
-}
-
-// planLostNumbers voids the numbers of the invoices and credit notes that a restore has lost. Their
-// usage is left to an admin, because it is a bill.
-func (t *restorePlanner) planLostNumbers(ctx context.Context) ([]*planItem, error) {
-	if !t.restored {
-		return nil, nil
-	}
-	path := filepath.Join(t.ClusterDir, lost.FileName(t.id))
-	in, err := os.Open(path)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
-	} else if err != nil {
-		return nil, err
-	}
-	defer in.Close()
-	file, err := lost.ReadFile(in)
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", path, err)
-	}
-	if len(file.Usage) > 0 {
-		t.printf("The restore has lost %d usage events. Before any invoice is issued, have a tenant admin run `creto usage restore %s`.", len(file.Usage), path)
-	}
-	for branch := 0; ; branch++ {
-		further := filepath.Join(t.ClusterDir, lost.BranchFileName(t.id, branch))
-		if _, err := os.Stat(further); err != nil {
-			break
-		}
-		t.printf("It has also lost the work of another cluster. Before any invoice is issued, have a tenant admin also run `creto usage restore %s`.", further)
-	}
-	plan, err := lost.NumberSteps(ctx, &lost.Log{Conn: t.conn, Tenant: t.id, Timeout: time.Minute}, file)
-	if err != nil {
-		return nil, fmt.Errorf("read the invoices since the restore: %w", err)
-	}
-	for _, problem := range plan.Problems() {
-		t.Warn(problem)
-	}
-	if len(plan.Steps) == 0 {
-		return nil, nil
-	}
-	item := &planItem{name: "lost invoice numbers", always: true, exempt: adminkinds.Always}
-	item.add(func(ctx context.Context) error {
-		for _, step := range plan.Steps {
-			if err := change.SignedBy(t.authority).Submit(ctx, step); err != nil {
-				return err
-			}
-		}
-		return nil
-	}, "void the numbers of the lost invoices and credit notes: %d, such as %s", len(plan.Voided), plan.Voided[0])
-	return []*planItem{item}, nil
 }
