@@ -63,6 +63,7 @@ func (Billing) Expire(ledger.View, ledger.Timer, ledger.Stamp) ledger.Decision {
 
 // Decide decides about an event of one of its kinds.
 func (h Billing) Decide(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.Decision {
+	at = meter.OriginalStamp(ev, at)
 	switch ev.Kind {
 	case kind.BookPropose:
 		return proposeBook(v, ev)
@@ -103,7 +104,11 @@ func Authorize(v ledger.View, ev *ledger.Event) ledger.Decision {
 }
 
 // byPerson says whether a human signs for itself, under no link that somebody gave it, and is there for what is charged.
+// An event that a restore records again was authorized when it was first accepted.
 func byPerson(v ledger.View, ev *ledger.Event) bool {
+	if ev.Lost {
+		return true
+	}
 	if ev.Signer == nil || ev.SignerSystem || ev.Signer.Type != registry.Human || !ev.Link.IsZero() {
 		return false
 	}

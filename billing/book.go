@@ -57,7 +57,7 @@ func activateBook(v ledger.View, ev *ledger.Event) ledger.Decision {
 		return meter.Refuse(verify.OutcomeNotFound, "nobody has proposed this price book")
 	case row.Activated != 0:
 		return meter.Refuse(verify.OutcomeExists, "the price book is in force already")
-	case !alone && registry.SamePerson(ledger.RegistryView(v), ev.Agent, row.ProposedBy):
+	case !alone && !ev.Lost && registry.SamePerson(ledger.RegistryView(v), ev.Agent, row.ProposedBy):
 		return meter.Refuse(verify.OutcomeSelfApproval, "whoever proposed a price book cannot activate it: somebody else does")
 	case row.ID != b.ID || row.Currency != b.Currency || row.Effective != b.Effective:
 		return meter.Refuse(verify.OutcomeConflict, "the price book was proposed with another id, currency or beginning: propose it anew")

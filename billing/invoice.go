@@ -34,6 +34,8 @@ type Invoice struct {
 	// the invoice has used or, if it grants credit, how much of that was paid out.
 	GrantsCredit  bool   `cbor:"10,keyasint,omitempty"`
 	CreditApplied uint64 `cbor:"11,keyasint,omitempty"`
+
+	Recorded *Recorded `cbor:"12,keyasint,omitempty"` // nil unless a restore has recorded it again
 }
 
 // Credit is a credit note.
@@ -116,7 +118,11 @@ func (h Billing) issue(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.
 	if d := keepOrder(v, b); !d.Outcome.Accepted() {
 		return d
 	}
-	number, taken := next(v, cmp.Or(b.Series, kind.InvoiceSeries))
+	original, taken := takeNumber(v, ev, cmp.Or(b.Series, kind.InvoiceSeries))
+	if !taken.Outcome.Accepted() {
+		return taken
+	}
+	number := original.Number
 	drawn := h.drawDown(v, b, number, at)
 	if !drawn.Outcome.Accepted() {
 		return drawn
@@ -126,13 +132,17 @@ func (h Billing) issue(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.
 		drawn.Writes = append(drawn.Writes, documents.Put(b.Customer[:], index, &struct{}{}))
 	}
 	record := &Invoice{Body: *b, State: Issued, Issued: index, Time: at.Time, FollowsPeriods: v.Active() >= level.Allowances}
-	if v.Active() >= level.CustomerCredit {
+	if ev.Lost {
+		restore, _ := ledger.LastRestore(v)
+		record.Recorded = &Recorded{Restore: restore.Index, Partial: original.Partial}
+	}
+	if v.Active() >= level.CustomerCredit && !original.NoCredit {
 		applyCredit(v, record)
 	}
 	return ledger.Decision{
 		Detail: canon.MustMarshal(kind.Numbered{Number: number}),
-		Writes: append(drawn.Writes,
-			taken, invoices.Put([]byte(number), index, record),
+		Writes: append(append(drawn.Writes, taken.Writes...),
+			invoices.Put([]byte(number), index, record),
 			rows.Put(TableBilled, billedKey(b.Customer, b.From), &Billed{To: b.To, Number: number}),
 		),
 	}
@@ -169,12 +179,15 @@ func credit(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.Decision {
 		return meter.Refuse(verify.OutcomeConflict, fmt.Sprintf("the amount is above what is left of the invoice: %d of %d, in the smallest unit of %s",
 			row.Body.Total-row.Credited, row.Body.Total, row.Body.Currency))
 	}
-	number, taken := next(v, cmp.Or(b.Series, kind.CreditSeries))
-	index, changed := v.NextIndex(), *row
+	original, taken := takeNumber(v, ev, cmp.Or(b.Series, kind.CreditSeries))
+	if !taken.Outcome.Accepted() {
+		return taken
+	}
+	number, index, changed := original.Number, v.NextIndex(), *row
 	changed.Credited += b.Amount
 	return ledger.Decision{
 		Detail: canon.MustMarshal(kind.Numbered{Number: number}),
-		Writes: append(append([]ledger.Write{taken}, amend(v, b.Invoice, &changed)...),
+		Writes: append(append(taken.Writes, amend(v, b.Invoice, &changed)...),
 			credits.Put([]byte(b.Invoice), index, &Credit{Number: number, Amount: b.Amount, Reason: b.Reason, Time: at.Time}),
 		),
 	}

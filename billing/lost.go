@@ -37,13 +37,7 @@ func SplitNumber(number string) (series string, n uint64, ok bool) {
 	return number[:i], n, err == nil && n > 0 && formatNumber(number[:i], n) == number
 }
 
-// NumberUsed reports whether a valid number has been given or voided.
-func NumberUsed(v ledger.View, number string) bool {
-	series, n, _ := SplitNumber(number)
-	return n <= lastNumber(v, series)
-}
-
-// VoidLost voids a valid lost number and all unused numbers before it, so that its series has no gap.
+// VoidLost is for feature level 8. It voids a valid lost number and all unused numbers before it, so that its series has no gap.
 // It writes TableSeries, TableInvoice and TableCredit. The caller must have authorized it.
 func VoidLost(v ledger.View, lost *Lost, at ledger.Stamp) ledger.Decision {
 	series, n, _ := SplitNumber(lost.Number)

@@ -111,7 +111,7 @@ func markBook(v ledger.View, ev *ledger.Event) ledger.Decision {
 		m = mark{Sales: b.Sales}
 	case m.ProposedBy.IsZero():
 		m.ProposedBy = ev.Agent
-	case !byPerson(v, ev) || registry.SamePerson(ledger.RegistryView(v), ev.Agent, m.ProposedBy):
+	case !byPerson(v, ev) || !ev.Lost && registry.SamePerson(ledger.RegistryView(v), ev.Agent, m.ProposedBy):
 		return meter.Refuse(verify.OutcomeSelfApproval, "the mark is already proposed; a second person with the billing role must confirm it")
 	default:
 		m = mark{Sales: b.Sales}

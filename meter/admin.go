@@ -19,3 +19,11 @@ func Refuse(code verify.OutcomeCode, hint string) ledger.Decision { return refus
 
 // RefuseBody returns the decision about a body that cannot be read.
 func RefuseBody(err error) ledger.Decision { return refuseBody(err) }
+
+// OriginalStamp returns at, with the time at which a billing record first took effect if a restore records it again.
+func OriginalStamp(ev *ledger.Event, at ledger.Stamp) ledger.Stamp {
+	if ev.Lost {
+		at.Time = min(at.Time, ev.ClientTime)
+	}
+	return at
+}

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
@@ -71,7 +72,7 @@ func (m *Meter) findReport(v ledger.View, ev *ledger.Event, b *kind.ReverseBody)
 	}
 	r := &report{Leaf: l.Leaf, cell: cellKey{account: account, agent: l.Agent, link: l.Link, hour: m.charges(v, ledger.Stamp{Time: l.Time}).hour().Start}}
 	r.draws = kind.ReadUsageDetail(l.Kind, l.Detail).Draws
-	if l.Lease != nil {
+	if l.Lease != nil && (l.Lease.ID != kind.LostLease || v.Active() < level.RestoreReviews) {
 		if r.lease, ok = LookupLease(v, l.Lease.ID); !ok {
 			return nil, refusal(verify.OutcomeNotFound, "the lease does not exist")
 		}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
 )
 
@@ -41,9 +42,12 @@ func (t *Terms) CommittedBy(to int64) int64 {
 	return max(to, t.EventTime.Arrived.UnixNano())
 }
 
-// HasOwnTime reports whether a leaf is usage whose sender can say when it happened.
+// HasOwnTime reports whether a leaf is usage whose event can say when it happened: its sender's, or the
+// one with which a restore has recorded it again.
 func HasOwnTime(leaf *verify.Leaf) bool {
-	return (leaf.Kind == kind.Usage || leaf.Kind == kind.ExternalUsage) && leaf.Outcome.Code.Accepted()
+	_, again := nhi.LostUsageIndex(leaf.Token)
+	again = again && len(leaf.Quantities) > 0 && leaf.Reverses == nil
+	return (leaf.Kind == kind.Usage || leaf.Kind == kind.ExternalUsage || again) && leaf.Outcome.Code.Accepted()
 }
 
 // UsedAt returns when a leaf's usage happened. since is EventTime.Since.

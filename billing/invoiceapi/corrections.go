@@ -116,6 +116,7 @@ func (r *restater) doc(record *cretov1.Invoice) (doc *invoice.Invoice, err error
 	doc, read := r.docs[record.GetNumber()]
 	if !read {
 		doc, err = r.document(record)
+		r.rebase(record, doc)
 		r.docs[record.GetNumber()] = doc
 	}
 	return doc, err

@@ -53,6 +53,9 @@ func (r *restater) ratesOf(ctx context.Context, x *stretch, p *span) (rates, err
 		if r.lostSinceIssue(x.doc, p) {
 			return rates{}, problem(invoicing.ArchiveLoss, "the archive has lost events %s", p.lost)
 		}
+		if err := r.checkComputable(x); err != nil {
+			return rates{}, err
+		}
 		return r.keptRates(ctx, x, ratesOn(x.doc, x.doc))
 	}
 	r.missed.add(p.lost)

@@ -92,6 +92,10 @@ func (s *session) proveAll(ctx context.Context, anchor ledger.Anchor, invoices [
 
 // begin selects the leaves of a file and writes its header.
 func (p *prover) begin(ctx context.Context, position int, inv *invoice.Invoice, book *price.Book) (*evidenceFile, error) {
+	if number := inv.Details.Number; p.recorded(&cretov1.Invoice{Number: number}) != nil {
+		return nil, problem(invoicing.Notice, "invoice %s has no new evidence, because a restore has recorded it again; "+
+			"its earlier evidence verifies with the trust file from before the restore", number)
+	}
 	src := &invoicing.Source{Book: book}
 	log, err := p.logOf(ctx, inv, src)
 	if err != nil {

@@ -212,19 +212,22 @@ func (s *session) finalizedAt() (moment, error) {
 		return *s.finalized, nil
 	}
 	var at moment
-	for e, err := range logquery.Events(s.snap, 0, ledger.Query{Kind: ledger.KindFinalize}) {
+	for e, err := range logquery.Events(s.snap, 0, ledger.Query{Kinds: &[]string{ledger.KindFinalize, ledger.KindVersion}}) {
 		if err != nil {
 			return at, err
 		}
-		if !e.Leaf.Outcome.Code.Accepted() {
-			continue
-		}
 		var b ledger.FinalizeBody
-		ev, err := nhi.DecodeEvent(e.Payload)
-		if err == nil {
-			err = canon.Unmarshal(ev.Body, &b)
+		if e.Leaf.Kind == ledger.KindVersion { // a restore raises the level without an admin's event
+			var raised ledger.VersionBody
+			err = canon.Unmarshal(e.Payload, &raised)
+			b.Level = raised.Active
+		} else if e.Leaf.Outcome.Code.Accepted() {
+			var ev *nhi.Event
+			if ev, err = nhi.DecodeEvent(e.Payload); err == nil {
+				err = canon.Unmarshal(ev.Body, &b)
+			}
 		}
-		if err == nil && b.Level == level.Restatements {
+		if err == nil && b.Level == level.Restatements && (at.time == 0 || e.Leaf.Kind == ledger.KindFinalize) {
 			at.time = e.Leaf.Time
 			at.index, err = s.snap.IndexAt(s.tenant.Slot, at.time)
 		}

@@ -68,7 +68,8 @@ func newWorldAt(t testing.TB, active uint32) *world {
 }
 
 func billingKinds(m *meter.Meter) []ledger.Kind {
-	return slices.Concat(m.Kinds(), catalog.New().Kinds(), customer.New(m).Kinds(), billing.New(m).Kinds(), stripe.New(m).Kinds(), lost.Kinds())
+	return slices.Concat(m.Kinds(), catalog.New().Kinds(), customer.New(m).Kinds(), billing.New(m).Kinds(), stripe.New(m).Kinds(), lost.Kinds(),
+		[]ledger.Kind{{Name: kindReview, Since: level.RestoreReviews, Handler: reviewer{}, InApply: true}})
 }
 
 func newWorldWith(t testing.TB, m *meter.Meter, o ledgertest.Options) *world {

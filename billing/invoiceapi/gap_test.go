@@ -24,6 +24,33 @@ import (
 	"github.com/creto-systems/creto/ops/archive"
 )
 
+// archiving is the archiver's view of a disaster.
+type archiving struct{ d *disaster }
+
+func (archiving) Leading() bool                  { return true }
+func (a archiving) Now() int64                   { return a.d.Now }
+func (archiving) Audited(context.Context) uint64 { return 0 }
+
+func (a archiving) Propose(_ context.Context, command *ledger.Command) (any, error) {
+	return a.d.TryApply(command)
+}
+
+func (a archiving) Anchor(context.Context, nhi.ID, uint64) (ledger.Anchor, error) {
+	a.d.Seal()
+	return a.d.Anchor(), nil
+}
+
+func (d *disaster) archive() {
+	snap := d.Read()
+	tenant := must(snap.Tenant(d.Tenant))(d.t)
+	size := must(snap.Head(d.Slot))(d.t).Size
+	snap.Close()
+	store := must(bucket.Open("file://" + d.dir))(d.t)
+	a := archive.New(archive.Config{Log: d.Log, Cluster: archiving{d}, Bucket: store, Logger: slog.New(slog.DiscardHandler)})
+	for !must(a.Flush(d.t.Context(), tenant, size))(d.t) {
+	}
+}
+
 // evicting is archiving with an audit that is done.
 type evicting struct{ archiving }
 

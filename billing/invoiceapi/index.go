@@ -117,7 +117,8 @@ func (c *blockCache) put(id blockID, b *block) {
 
 // hasPayload reports whether a draft may need a leaf's event.
 func hasPayload(leaf *verify.Leaf) bool {
-	return leaf.Kind == kind.Usage || leaf.Kind == kind.ImportUsage || kind.IsCallUsage(leaf.Kind) || needsPayloadForOrigin(leaf)
+	return leaf.Kind == kind.Usage || leaf.Kind == kind.ImportUsage || kind.IsCallUsage(leaf.Kind) || needsPayloadForOrigin(leaf) ||
+		invoice.HasOwnTime(leaf)
 }
 
 func needsPayloadForOrigin(leaf *verify.Leaf) bool { return leaf.Kind == kind.ExternalUsage }

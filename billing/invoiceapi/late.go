@@ -3,6 +3,7 @@ package invoiceapi
 import (
 	"cmp"
 	"context"
+	"math"
 	"slices"
 	"time"
 
@@ -103,7 +104,9 @@ func (a *allowances) eventTime(from, to int64, sources *invoice.Sources) *invoic
 func (r *restater) touchLate(ctx context.Context, list []*stretch, last *stretch, known uint64) error {
 	late, err := r.lateUsageOf(ctx, r.customer, last.to)
 	counted := last.to
-	if doc := r.docs[last.record.GetNumber()]; doc != nil {
+	if doc := r.docs[last.record.GetNumber()]; r.isTakenAsBilled(last.record, doc) {
+		counted = math.MaxInt64
+	} else if doc != nil {
 		counted = doc.Terms.CommittedBy(last.to)
 	}
 	for _, a := range late {

@@ -1,7 +1,10 @@
 package invoiceapi
 
 import (
+	"bytes"
 	"fmt"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -10,6 +13,7 @@ import (
 
 	"github.com/creto-systems/creto/billing"
 	"github.com/creto-systems/creto/billing/invoice"
+	"github.com/creto-systems/creto/billing/invoicing"
 	"github.com/creto-systems/creto/billing/lost"
 	"github.com/creto-systems/creto/billing/stripe"
 	"github.com/creto-systems/creto/ledger"
@@ -47,47 +51,31 @@ func wantPhrases(t *testing.T, text string, phrases ...string) {
 func clock(ns int64) string { return time.Unix(0, ns).UTC().Format("2006-01-02 15:04:05 UTC") }
 
 // loseFour backs up 16 EUR, and then loses as much. Two senders use the same IDs.
-func (d *disaster) loseFour() (backup []byte, events []ledgertest.Signed) {
+func (d *disaster) loseFour() (backup saved, events []ledgertest.Signed) {
 	d.send(d.event(d.shop, "kept", d.acme, 4))
-	backup = d.Backup()
+	backup = d.backup()
 	events = []ledgertest.Signed{
 		d.event(d.shop, "a", d.acme, 1), d.event(d.till, "a", d.acme, 1), d.external(d.shop, "b", "acme", 1), d.external(d.till, "b", "acme", 1),
 	}
 	d.send(events...)
-	d.archive()
+	d.uploadWithoutAddenda()
 	return backup, events
 }
 
 func TestLostUsageIsBilledOnce(t *testing.T) {
-	for _, order := range []string{"record", "record record", "replay record", "record replay", "half record replay", "queue replay drain", "queue queue drain replay"} {
-		t.Run(order, func(t *testing.T) {
-			d := newDisaster(t)
-			backup, events := d.loseFour()
-			file := d.restore(backup)
-			wantPhrases(t, d.report.Text(), "customer "+d.acme.String()+": 4 units, events: 4", "creto usage restore "+lost.FileName(d.Tenant))
-			for step := range strings.FieldsSeq(order) {
-				map[string]func(){
-					"record": func() { d.record(file) },
-					"queue":  func() { d.sign(d.plan(file)) },
-					"drain":  d.drain,
-					"half":   func() { d.send(events[1:3]...) },
-					"replay": func() {
-						for _, r := range d.Submit(events...) {
-							if r.State == ledger.Conflict || !r.Outcome.Accepted() {
-								t.Errorf("got %s and %s for a replay, want it accepted", r.State, r.Outcome)
-							}
-						}
-					},
-				}[step]()
-			}
-			if again := d.plan(file); len(again.Steps) > 0 || again.Duplicates != 4 {
-				t.Errorf("got %d more steps and %d duplicates, want 0 and 4", len(again.Steps), again.Duplicates)
-			}
-			inv := d.bill(d.acme, january, "32.00")
-			if _, err := d.check(inv, d.evidence(inv)); err != nil {
-				t.Errorf("the customer cannot verify the invoice: %v", err)
-			}
-		})
+	d := newDisaster(t)
+	backup, events := d.loseFour()
+	if diff := cmp.Diff([]lost.Summary{{Usage: 4}}, d.restore(backup)); diff != "" {
+		t.Errorf("summaries (-want +got):\n%s", diff)
+	}
+	for _, r := range d.Submit(events...) {
+		if r.State != ledger.Duplicate || !r.Outcome.Accepted() {
+			t.Errorf("got %s and %s for a replay, want an accepted duplicate", r.State, r.Outcome)
+		}
+	}
+	inv := d.bill(d.acme, january, "32.00")
+	if _, err := d.check(inv, d.evidence(inv)); err != nil {
+		t.Errorf("the customer cannot verify the invoice: %v", err)
 	}
 }
 
@@ -95,17 +83,14 @@ func TestLostUsageKeepsItsSenderIDAndTime(t *testing.T) {
 	d := newDisaster(t)
 	owner, bot := d.Register("owner", registry.Human), d.Register("bot", registry.Agent)
 	link := d.Delegate(nil, owner, bot, nil)
-	backup := d.Backup()
+	d.do(kind.Set, kind.QuotaBody{Account: d.acme, Meter: "units", Period: kind.Total, Mode: kind.Block})
+	backup := d.backup()
+	d.do(kind.Set, kind.QuotaBody{Account: d.acme, Meter: "units", Period: kind.Total, Limit: 2, Mode: kind.Block})
 	known, newer := d.event(bot, "a", d.acme, 1), d.event(bot, "b", d.acme, 1)
 	known.Event.Link, newer.Event.Link = link.ID, d.Delegate(nil, owner, bot, nil).ID
 	d.send(known, newer)
-	d.archive()
-	file := d.restore(backup)
-
-	// Neither a quota nor a later revocation makes usage that has happened free.
-	d.do(kind.Set, kind.QuotaBody{Account: d.acme, Meter: "units", Period: kind.Total, Mode: kind.Block})
-	d.do(registry.KindRevoke, &registry.StatusBody{ID: bot.ID, Reason: "left"})
-	d.record(file)
+	d.uploadWithoutAddenda()
+	d.restore(backup) // its quota has no room
 	for e, wantLink := range map[*nhi.Event]nhi.LinkID{known.Event: link.ID, newer.Event: {}} {
 		r := d.Submit(ledgertest.Signed{Event: e, By: bot})[0]
 		if r.State != ledger.Duplicate {
@@ -120,67 +105,37 @@ func TestLostUsageKeepsItsSenderIDAndTime(t *testing.T) {
 }
 
 func TestLostReversalsStay(t *testing.T) {
-	for _, replay := range []string{"never", "before", "while queued", "after"} {
-		t.Run(replay, func(t *testing.T) {
-			d := newDisaster(t)
-			kept := d.send(d.event(d.shop, "kept", d.acme, 4))
-			backup := d.Backup()
-			wrong := []ledgertest.Signed{d.event(d.shop, "a", d.acme, 100), d.external(d.till, "b", "acme", 100)}
-			d.reverse(d.send(wrong[0]), "a mistake")
-			d.reverse(d.send(wrong[1]), "a mistake")
-			d.reverse(kept, "a mistake")
-			d.send(d.event(d.shop, "c", d.acme, 1))
-			d.archive()
-			file := d.restore(backup)
-			wantPhrases(t, d.report.Text(), ": 1 units, events: 1", "Changes to repeat, among these events: 1", fmt.Sprint("creto usage reverse ", kept, " --reason 'a mistake'"))
-			d.reverse(kept, "a mistake")
-			switch replay {
-			case "before":
-				d.send(wrong...)
-			case "while queued":
-				p := d.plan(file)
-				d.sign(p)
-				d.send(wrong...)
-				d.drain()
-				if err := d.await(p); err == nil {
-					t.Error("got success, want a request to run the command again")
-				}
-			}
-			d.record(file)
-			if replay == "after" {
-				d.Submit(wrong...)
-			}
-			if steps := d.plan(file).Steps; len(steps) > 0 {
-				t.Errorf("got %d more steps, want none", len(steps))
-			}
-			d.bill(d.acme, january, "4.00")
-		})
-	}
+	d := newDisaster(t)
+	kept := d.send(d.event(d.shop, "kept", d.acme, 4))
+	backup := d.backup()
+	wrong := []ledgertest.Signed{d.event(d.shop, "a", d.acme, 100), d.external(d.till, "b", "acme", 100)}
+	d.reverse(d.send(wrong[0]), "a mistake")
+	d.reverse(d.send(wrong[1]), "a mistake")
+	d.reverse(kept, "a mistake")
+	d.send(d.event(d.shop, "c", d.acme, 1))
+	d.uploadWithoutAddenda()
+	wantAllRecorded(t, d.restore(backup))
+	d.Submit(wrong...)
+	d.bill(d.acme, january, "4.00")
 }
 
 func TestSecondRestore(t *testing.T) {
-	for _, from := range []string{"the same backup", "before the recording", "during the recording", "after the recording"} {
+	for _, from := range []string{"the same backup", "a backup of the restored cluster"} {
 		t.Run(from, func(t *testing.T) {
 			d := newDisaster(t)
-			first, events := d.loseFour()
+			backup, events := d.loseFour()
 			wrong := d.event(d.shop, "wrong", d.acme, 100)
 			d.reverse(d.send(wrong), "a mistake")
-			d.archive()
-			file := d.restore(first)
-			backups := map[string][]byte{"the same backup": first, "before the recording": d.Backup()}
-			d.sign(d.plan(file))
-			backups["during the recording"] = d.Backup()
-			d.drain()
-			backups["after the recording"] = d.Backup()
-			d.send(d.event(d.shop, "later", d.acme, 0))
-			d.archive()
-
-			d.record(d.restore(backups[from]))
-			d.Submit(append(events, wrong)...)
-			if again := d.record(file); again.Recorded > 0 {
-				t.Errorf("the first file recorded %d events again, want none", again.Recorded)
+			d.uploadWithoutAddenda()
+			if d.restore(backup); from != "the same backup" {
+				backup = d.backup()
 			}
-			d.bill(d.acme, january, "32.00")
+			d.send(d.event(d.shop, "later", d.acme, 1))
+			d.uploadWithoutAddenda()
+
+			wantAllRecorded(t, d.restore(backup))
+			d.Submit(append(events, wrong)...)
+			d.bill(d.acme, january, "36.00")
 		})
 	}
 }
@@ -189,8 +144,7 @@ func TestRestoreAtTheMonthsEnd(t *testing.T) {
 	d := newDisaster(t)
 	d.Now = day(time.February, 1) - int64(time.Minute)
 	backup, events := d.loseFour()
-	file := d.restore(backup)
-	d.record(file)
+	d.restore(backup)
 	d.Submit(events...)
 	if note := d.bill(d.acme, january, "32.00").Details.Note; !strings.Contains(note, "is unknown") || strings.Contains(note, "can differ") {
 		t.Errorf("got the note %q, want only the unknown time", note)
@@ -205,98 +159,103 @@ func TestRestoreAtTheMonthsEnd(t *testing.T) {
 func TestUsageThatIsRecordedTooLateForItsMonth(t *testing.T) {
 	d := newDisaster(t)
 	backup, _ := d.loseFour()
-	file := d.restore(backup)
-	part := *file
-	part.Usage = file.Usage[:1]
-	d.record(&part)
 	d.Now = day(time.February, 27)
-	d.Tick()
-	d.record(file)
-	wantPhrases(t, d.bill(d.acme, january, "20.00").Details.Note, "A later invoice bills")
-	wantPhrases(t, d.bill(d.acme, february, "12.00").Details.Note, "This invoice bills")
+	wantPhrases(t, fmt.Sprint(d.restore(backup)), "more than 35 days old")
+	wantPhrases(t, d.bill(d.acme, january, "16.00").Details.Note, "A later invoice bills")
+	wantPhrases(t, d.bill(d.acme, february, "16.00").Details.Note, "This invoice bills")
+}
+
+func (d *disaster) lastRestore() (r ledger.Restore) {
+	d.WithView(d.Tenant, func(v ledger.View) { r, _ = ledger.LastRestore(v) })
+	return r
 }
 
 func TestInvoicesStateTheUnknownTime(t *testing.T) {
 	d := newDisaster(t)
 	backup, _ := d.loseFour()
+	known := d.Now
 	d.send(d.event(d.shop, "not archived", d.acme, 1))
-	file := d.restore(backup)
-	var restore ledger.Restore
-	d.WithView(d.Tenant, func(v ledger.View) { restore, _ = ledger.LastRestore(v) })
-	if restore.Cutoff != file.Coverage.From {
-		t.Fatalf("got a file from %d, want the restore's cutoff %d", file.Coverage.From, restore.Cutoff)
-	}
-	wantPhrases(t, d.report.Text(), "from "+time.Unix(0, file.Coverage.Through).UTC().Format(time.RFC3339)+" until the restore are UNKNOWN")
-
-	r := must(d.service.PreviewInvoice(t.Context(), d.request(d.acme, january)))(t)
-	wantPhrases(t, fmt.Sprint(r.GetWarnings()), "creto usage restore")
-	wantPhrases(t, d.parse(r, nil).Details.Note, fmt.Sprintf("from %s to %s is unknown", clock(restore.Cutoff), clock(restore.Resumed)))
-	d.record(file)
-	wantPhrases(t, d.bill(d.acme, january, "32.00").Details.Note, fmt.Sprintf("from %s to %s is unknown", clock(file.Coverage.Through), clock(restore.Resumed)))
+	d.restore(backup)
+	wantPhrases(t, d.bill(d.acme, january, "32.00").Details.Note, fmt.Sprintf("from %s to %s is unknown", clock(known), clock(d.lastRestore().Resumed)))
 }
 
 func TestStateThatIsNewerThanTheArchive(t *testing.T) {
 	d := newDisaster(t)
 	d.loseFour()
 	d.send(d.event(d.shop, "newer", d.acme, 1))
-	if file := d.restore(d.Backup()); file != nil {
-		t.Errorf("got %+v, want no file", file)
-	}
-	wantPhrases(t, d.report.Text(), "from "+d.report.Cutoff.Format(time.RFC3339)+" until the restore are UNKNOWN")
-	wantPhrases(t, d.bill(d.acme, january, "36.00").Details.Note, "from "+clock(d.report.Cutoff.UnixNano()))
+	d.restore(d.backup())
+	wantPhrases(t, d.bill(d.acme, january, "36.00").Details.Note, "from "+clock(d.lastRestore().Cutoff))
 }
 
-func TestUsageThatCouldBeBilledWronglyIsLeftOut(t *testing.T) {
+func TestLostUsageKeepsItsPayer(t *testing.T) {
 	d := newDisaster(t)
-	globex, project := d.addCustomer("globex"), ledgertest.ID("project")
-	d.do(kind.Account, kind.AccountBody{ID: project, Parent: d.acme, Type: "project"})
-	backup := d.Backup()
+	globex, project := d.addCustomer("globex"), d.addAccount("project", d.acme)
+	backup := d.backup()
 
 	d.send(d.event(d.shop, "before the move", project, 1))
 	d.do(kind.MoveAccount, kind.MoveAccountBody{Account: project, Parent: globex})
 	d.send(d.event(d.shop, "after the move", project, 2))
-	d.send(d.event(d.Register("newer", registry.Service), "a", d.acme, 3))
-	d.send(d.event(d.shop, "new account", d.addCustomer("initech"), 5), d.external(d.shop, "new customer", "initech", 6))
-	d.do(kind.MeterDefine, kind.MeterBody{Name: "units", Version: 1, Unit: "unit", Scale: 1, Aggregation: kind.Sum})
-	d.send(d.event(d.shop, "tenths", d.acme, 70))
-	d.archive()
-	file := d.restore(backup)
-	wantPhrases(t, d.report.Text(), "because another customer paid", "because its sender is newer", "because its account is newer", "because its meter had another scale")
-	if len(file.Usage) != 2 || file.Coverage.Complete {
-		t.Fatalf("got %d events and completeness %t, want 2 and false", len(file.Usage), file.Coverage.Complete)
+	newer, team, initech := d.Register("newer", registry.Service), d.addAccount("team", d.acme), d.addCustomer("initech")
+	d.send(d.event(newer, "a", d.acme, 10), d.event(d.shop, "new account", team, 100))
+	d.send(d.event(d.shop, "new customer", initech, 5), d.external(d.shop, "new ID", "initech", 6))
+	d.uploadWithoutAddenda()
+	if listed := d.restore(backup)[0].Unrecorded; len(listed) != 1 || listed[0].What != "sender "+newer.ID.String() {
+		t.Errorf("got %+v, want only the newer sender", listed)
 	}
+	d.WithView(d.Tenant, func(v ledger.View) {
+		if _, ok := meter.LookupAccount(v, team); ok {
+			t.Error("got an account that decides no payer, want it undone")
+		}
+	})
+	d.bill(d.acme, january, "444.00")
+	d.bill(globex, january, "8.00")
+	d.bill(initech, january, "44.00")
+}
 
-	d.do(kind.MoveAccount, kind.MoveAccountBody{Account: project, Parent: globex})
-	wantPhrases(t, fmt.Sprint(d.record(file).Problems()), "skipped 1 events that another customer would pay for")
-	d.do(kind.MoveAccount, kind.MoveAccountBody{Account: project, Parent: d.acme})
-	d.record(file)
-	initech := d.addCustomer("initech")
-	wantPhrases(t, d.bill(d.acme, january, "4.00").Details.Note, "from "+clock(file.Coverage.From))
-	d.bill(initech, january, "24.00")
+func TestLostUsageKeepsItsScale(t *testing.T) {
+	totals := make(map[bool]string)
+	for _, restored := range []bool{false, true} {
+		d := newDisaster(t)
+		d.activate("id: standard\ncurrency: EUR\neffective: 2026-01-01\ncharges:\n  - {id: units, meter: units, unit: unit, tiers: [{price: 4}]}\n")
+		d.do(kind.MeterDefine, kind.MeterBody{Name: "units", Version: 1, Unit: "unit", Aggregation: kind.Sum})
+		backup := d.backup()
+		d.send(d.event(d.shop, "whole", d.acme, 1))
+		d.do(kind.MeterDefine, kind.MeterBody{Name: "units", Version: 2, Unit: "unit", Scale: 1, Aggregation: kind.Sum})
+		d.send(d.event(d.shop, "tenths", d.acme, 70))
+		if d.uploadWithoutAddenda(); restored {
+			d.Now = day(time.February, 1)
+			wantAllRecorded(t, d.restore(backup))
+		}
+		d.Now = day(time.February, 2)
+		totals[restored] = d.issue(d.acme, january).Net
+	}
+	if totals[true] != totals[false] {
+		t.Errorf("got %s EUR, want %s as without the restore", totals[true], totals[false])
+	}
 }
 
 func TestLostUsageOfATrialStaysFree(t *testing.T) {
 	d := newDisaster(t)
 	d.do(kind.PlanSet, kind.PlanBody{Name: "free", Version: 1, Currency: "EUR", Months: 1})
 	d.do(kind.SubscriptionSet, kind.SubscriptionBody{ID: ledgertest.ID("s"), Customer: d.acme, Plan: "free", TrialEnd: d.Now + int64(time.Minute), Change: kind.ChangeNow})
-	backup := d.Backup()
+	backup := d.backup()
 	d.send(d.event(d.shop, "in the trial", d.acme, 100))
 	d.Advance(time.Minute)
 	d.send(d.event(d.shop, "after it", d.acme, 1))
-	d.archive()
-	d.record(d.restore(backup))
+	d.uploadWithoutAddenda()
+	d.restore(backup)
 	d.bill(d.acme, january, "4.00")
 }
 
 func TestErasedDataDoesNotReturn(t *testing.T) {
 	d := newDisaster(t)
-	backup := d.Backup()
+	backup := d.backup()
 	e, personal := d.external(d.shop, "a", "acme", 1), nhi.Addendum{Data: []byte("ada@example.com")}
 	e.Event.Addenda = []nhi.Digest{nhi.AddendumDigest(personal)}
 	index := d.Accepted(d.submitWith(e, personal)).Index
 	d.do(registry.KindErase, &registry.EraseBody{Index: index})
-	d.archive()
-	d.record(d.restore(backup))
+	d.upload()
+	d.restore(backup)
 	replay := d.submitWith(e, personal)
 	if addenda := d.Stored(replay.Index).Leaf.Addenda; replay.State != ledger.Duplicate || len(addenda) > 0 {
 		t.Errorf("got %s with %d addenda, want a duplicate of an event without any", replay.State, len(addenda))
@@ -328,101 +287,183 @@ func (d *disaster) credit(number string) string {
 	return must(kind.DecodeNumbered(r.Detail))(d.t).Number
 }
 
-// states returns the invoices' numbers and states, up to the first gap.
-func (d *disaster) states() (list []string) {
-	d.WithView(d.Tenant, func(v ledger.View) {
-		for {
-			number := fmt.Sprintf("INV-%06d", len(list)+1)
-			row, _, ok := billing.LookupInvoice(v, number)
-			if !ok {
-				return
+func (w *world) row(number string) (row *billing.Invoice) {
+	w.T.Helper()
+	w.WithView(w.Tenant, func(v ledger.View) { row, _, _ = billing.LookupInvoice(v, number) })
+	if row == nil {
+		w.T.Fatalf("the ledger lacks invoice %s", number)
+	}
+	return row
+}
+
+func TestEachRestoreStartsNewSeries(t *testing.T) {
+	d := newDisaster(t)
+	d.send(d.event(d.shop, "a", d.acme, 2))
+	backup := d.backup()
+	used := make(map[string]bool)
+	for _, lose := range []func(){func() {}, func() { d.restore(backup) }, func() { d.restore(backup) }, func() {
+		d.restore(backup)
+		d.Advance(time.Minute)
+		d.Recover()
+		d.confirm()
+	}} {
+		lose()
+		inv := d.bill(d.acme, january, "8.00")
+		for _, number := range []string{inv.Details.Number, d.credit(inv.Details.Number)} {
+			if !regexp.MustCompile(`^(INV|CN)(-[0-9A-Z]{6})?-000001$`).MatchString(number) || used[number] {
+				t.Errorf("got the number %s, want the first of a series that none of %v has", number, used)
 			}
-			list = append(list, number+" "+row.State.String())
+			used[number] = true
 		}
-	})
-	return list
-}
-
-func TestLostNumbersAreNotUsedAgain(t *testing.T) {
-	d := newDisaster(t)
-	globex := d.addCustomer("globex")
-	d.send(d.event(d.shop, "a", d.acme, 2), d.event(d.shop, "b", globex, 1))
-	kept := d.bill(globex, january, "4.00").Details.Number
-	backup := d.Backup()
-	gone := d.bill(d.acme, january, "8.00").Details.Number
-	d.credit(gone)
-	d.credit(kept)
-	d.do(kind.InvoicePay, kind.MoveBody{Number: gone})
-	d.do(kind.InvoicePay, kind.MoveBody{Number: kept})
-	d.archive()
-	file := d.restore(backup)
-	wantPhrases(t, d.report.Text(), "invoice INV-000002 of 2026-02-02: 9.52 EUR, paid, for customer "+d.acme.String(),
-		"credit note CN-000001 of 2026-02-02: 1.50 EUR on INV-000002", "credit note CN-000002 of 2026-02-02: 1.50 EUR on INV-000001",
-		"Changes to repeat, among these events: 1", "creto invoice pay INV-000001")
-
-	if diff := cmp.Diff([]string{"INV-000002", "CN-000001", "CN-000002"}, d.record(file).Voided); diff != "" {
-		t.Errorf("voided (-want +got):\n%s", diff)
-	}
-	d.record(file)
-	// The customer has INV-000004, which the archive lacks.
-	d.do(lost.KindNumber, &billing.Lost{Number: "INV-000004"})
-	inv := d.bill(d.acme, january, "8.00")
-	if _, err := d.check(inv, d.evidence(inv)); err != nil {
-		t.Errorf("the customer cannot verify the invoice: %v", err)
-	}
-	if diff := cmp.Diff([]string{"INV-000001 issued", "INV-000002 void", "INV-000003 void", "INV-000004 void", "INV-000005 issued"}, d.states()); diff != "" {
-		t.Errorf("invoices (-want +got):\n%s", diff)
-	}
-	if got := d.credit(kept); got != "CN-000003" {
-		t.Errorf("got the credit note %s, want CN-000003", got)
-	}
-
-	// A second restore of the same backup finds the numbers of the cluster that it abandons.
-	d.archive()
-	d.record(d.restore(backup))
-	if got := d.bill(d.acme, january, "8.00").Details.Number; got != "INV-000006" {
-		t.Errorf("got %s after a second restore, want INV-000006", got)
+		if _, err := d.check(inv, d.evidence(inv)); err != nil {
+			t.Errorf("the customer cannot verify the invoice: %v", err)
+		}
 	}
 }
 
-func TestReusedNumberIsReported(t *testing.T) {
+func TestNothingIsIssuedUntilTheReview(t *testing.T) {
 	d := newDisaster(t)
-	d.send(d.event(d.shop, "a", d.acme, 1))
-	backup := d.Backup()
-	d.bill(d.acme, january, "4.00")
-	d.archive()
-	file := d.restore(backup)
-	d.bill(d.acme, january, "4.00")
-	wantPhrases(t, fmt.Sprint(d.record(file).Problems()), "given again before they were voided", "INV-000001")
+	d.send(d.event(d.shop, "a", d.acme, 2))
+	number := d.bill(d.acme, january, "8.00").Details.Number
+	d.send(d.event(d.shop, "b", d.acme, 1))
+	d.Now = day(time.March, 2)
+	d.restoreUnconfirmed(d.backup())
+	_, err := d.service.IssueInvoice(t.Context(), d.request(d.acme, february))
+	wantPhrases(t, fmt.Sprint(err), "the console's page Restore")
+	d.Want(verify.OutcomeConflict, d.Submit(d.Event(d.Authority, kind.InvoiceCredit, kind.CreditNoteBody{Invoice: number, Amount: 1, Reason: "goodwill"}))...)
+	d.confirm()
+	d.bill(d.acme, february, "4.00")
 }
 
-func TestOnlyAnAdminRecordsWhatARestoreHasLost(t *testing.T) {
+// loseInvoice loses half of January's usage, and its invoice of 32 EUR.
+func (d *disaster) loseInvoice() (backup saved, inv *invoice.Invoice) {
+	d.Now = day(time.January, 31)
+	backup, _ = d.loseFour()
+	return backup, d.bill(d.acme, january, "32.00")
+}
+
+func TestRecordedInvoice(t *testing.T) {
 	d := newDisaster(t)
-	number := &billing.Lost{Number: "INV-000001"}
-	d.Want(verify.OutcomeConflict, d.Submit(d.Event(d.Authority, lost.KindNumber, number))...)
+	backup, inv := d.loseInvoice()
+	number, evidence, trust := inv.Details.Number, d.evidence(inv), d.Trust()
+	note := d.credit(number)
+	d.do(kind.InvoicePay, kind.MoveBody{Number: number})
+	d.upload()
+	d.Advance(48 * time.Hour)
+	if diff := cmp.Diff([]lost.Summary{{Usage: 4, Records: 1, Invoices: []string{number}, CreditNotes: []string{note}}}, d.restore(backup)); diff != "" {
+		t.Errorf("summaries (-want +got):\n%s", diff)
+	}
+	if row := d.row(number); row.State != billing.Paid || row.Credited != 150 {
+		t.Errorf("got %s with %d credited, want paid with 150", row.State, row.Credited)
+	}
+	stored, _, err := invoicing.FetchDocument(t.Context(), d.conn, d.Tenant, number)
+	if err != nil || stored.Hash() != inv.Hash() || stored.Details != inv.Details {
+		t.Fatalf("got the document %+v (%v), want %+v", stored, err, inv)
+	}
+	problems := must(invoicing.FetchEvidence(t.Context(), d.conn, invoicing.EvidenceRequest{Tenant: d.Tenant, Invoices: []*invoice.Invoice{inv}, Progress: func(uint64, uint64) {}}))(t)
+	wantCode(t, problems[0], invoicing.Notice)
+
+	earlier, export := must(invoicing.OpenEvidence(bytes.NewReader(evidence), inv, trust))(t), d.export(day(time.January, 1), day(time.February, 1))
+	must(0, d.service.withSession(t.Context(), d.Tenant[:], nil, func(s *session) error {
+		online := invoicing.Connected(s.client)
+		if r, err := online.Check(t.Context(), invoicing.Source{Invoice: inv, Log: earlier, Book: earlier.Book}, nil); err != nil || r.State != "paid" {
+			t.Errorf("with the earlier evidence: got %+v (%v), want it paid", r, err)
+		}
+		_, err := online.Check(t.Context(), invoicing.Source{Invoice: inv, Log: export, Book: d.book}, nil)
+		wantPhrases(t, fmt.Sprint(err), "a restore has recorded it again")
+		return nil
+	}))(t)
+
+	d.send(d.event(d.shop, "next", d.acme, 1))
+	wantLines(t, d.bill(d.acme, february, "4.00"))
+}
+
+func TestNextInvoiceBillsWhatARecordedOneHasMissed(t *testing.T) {
+	d := newDisaster(t)
+	d.Now = day(time.January, 31)
 	backup, _ := d.loseFour()
-	file := d.restore(backup)
+	d.Now = day(time.February, 2)
+	draft := d.preview(d.acme, january)
+	d.useAt(day(time.January, 30), d.acme, "units", 5, kind.Dim{Name: "model", Value: "small"})
+	must(d.issueEvent(t.Context(), must(must(invoicing.IssueRequest{Invoice: draft}.Body())(t).Encode())(t), invoicing.Pack(draft)))(t)
+	d.upload()
+	d.restore(backup)
+	wantLines(t, d.bill(d.acme, february, "20.00"), "late usage of INV-000001: 20.00")
+}
+
+func TestInvoiceThatCannotBeComputedAgainStaysAsBilled(t *testing.T) {
+	for name, c := range map[string]struct {
+		damage func(*disaster)
+		want   string
+	}{
+		"without its document": {(*disaster).uploadWithoutAddenda, "INV-000001"},
+		"after a missing event": {func(d *disaster) {
+			i := slices.IndexFunc(d.survived[0], func(e survivor) bool { return e.Leaf.Kind == kind.ExternalUsage })
+			d.survived[0] = slices.Delete(d.survived[0], i, i+1)
+		}, "a restore has lost events that invoice INV-000001 may have billed"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			d := newDisaster(t)
+			backup, _ := d.loseInvoice()
+			d.upload()
+			c.damage(d)
+			d.restore(backup)
+			d.send(d.event(d.shop, "next", d.acme, 1))
+			d.Now = day(time.March, 1) + int64(time.Hour)
+			if got := d.preview(d.acme, february).Net; got != "4.00" {
+				t.Errorf("got %s EUR, want 4.00", got)
+			}
+			d.useAt(day(time.January, 30), d.acme, "units", 5, kind.Dim{Name: "model", Value: "small"})
+			_, err := d.service.IssueInvoice(t.Context(), d.request(d.acme, february))
+			wantPhrases(t, fmt.Sprint(err), c.want)
+		})
+	}
+}
+
+func TestCollectedInvoiceStaysPaid(t *testing.T) {
+	for status, want := range map[kind.PaymentStatus]billing.State{
+		kind.PaymentSucceeded: billing.Paid, kind.PaymentDisputed: billing.Disputed, kind.PaymentDeclined: billing.Issued, kind.PaymentProcessing: billing.Issued,
+	} {
+		d := newDisaster(t)
+		d.do(kind.StripePayer, kind.StripeCustomerBody{Customer: d.acme, Stripe: "cus_1"})
+		backup, inv := d.loseInvoice()
+		number := inv.Details.Number
+		version := d.do(kind.InvoiceCollect, kind.CollectBody{Number: number}).Index
+		d.send(d.Event(d.Node, kind.StripePayment, kind.StripePaymentBody{
+			Number: number, Version: version, State: kind.PaymentState{Status: status, Intent: "pi_1", Amount: d.row(number).Due()},
+		}))
+		d.upload()
+		listed := d.restore(backup)[0].Unrecorded
+		if row := d.row(number); row.State != want || row.Payment != nil || len(listed) > 0 != status.InFlight() {
+			t.Errorf("%s: got %s with the payment %+v and the list %+v, want %s without a new attempt", status, row.State, row.Payment, listed, want)
+		}
+	}
+}
+
+// Clusters at feature level 8 have these events in their logs.
+func TestAdminRecordsLostUsageOnlyAtLevel8(t *testing.T) {
+	d := newDisasterIn(t, newWorldAt(t, level.LostUsage))
+	number, e := &billing.Lost{Number: "INV-000002"}, d.external(d.shop, "a", "acme", 1).Event
+	b := must(kind.DecodeExternalUsageBody(e.Body))(t)
+	b.Happened = true
+	e.Body, e.Gateway = must(b.Encode())(t), &nhi.Gateway{Intent: nhi.Digest{1}}
+	usage := lost.UsageBody{Events: []lost.Usage{{Event: must(e.Encode())(t), Committed: d.Now}}}
+	d.Want(verify.OutcomeConflict, d.Submit(d.Event(d.Authority, lost.KindNumber, number))...)
+	d.Advance(time.Hour)
+	d.Recover()
 	d.Want(verify.OutcomeUnauthorized, d.Submit(d.Event(d.clerk, lost.KindNumber, number))...)
 	d.Want(verify.OutcomeLimit, d.Submit(d.Event(d.Authority, lost.KindNumber, &billing.Lost{Number: "INV-100000"}))...)
-	usage := lost.UsageBody{Events: []lost.Usage{file.Usage[0].Usage}}
-	d.Want(verify.OutcomeUnauthorized, d.Submit(d.Event(d.shop, lost.KindUsage, usage))...)
-	d.do(lost.KindUsage, usage)
-	usage.Events[0].Committed = d.Now + int64(time.Hour)
-	d.Want(verify.OutcomeConflict, d.Submit(d.Event(d.Authority, lost.KindUsage, usage))...)
-
-	var queued *nhi.Event
-	d.WithView(d.Tenant, func(v ledger.View) { queued = must(nhi.DecodeEvent(ledger.QueuedLostUsage(v, 1)[0]))(t) })
-	changed := *queued
-	changed.Account = d.Tenant
-	for name, e := range map[string]ledgertest.Signed{"its sender": {Event: queued, By: d.shop}, "a node, changed": {Event: &changed, By: d.Node}} {
-		if r := d.Submit(e)[0]; r.State != ledger.Invalid {
-			t.Errorf("signed by %s: got %s, want invalid", name, r.State)
-		}
+	d.do(lost.KindNumber, number)
+	e.Gateway.Token = nhi.LostUsageToken(d.do(lost.KindUsage, usage).Index, 0)
+	if r := d.Submit(ledgertest.Signed{Event: e, By: d.shop})[0]; r.State != ledger.Invalid {
+		t.Errorf("signed by its sender: got %s, want invalid", r.State)
 	}
+	d.send(ledgertest.Signed{Event: e, By: d.Node})
 
-	old := newWorldAt(t, level.V7)
-	if r := old.Submit(old.Event(old.Authority, lost.KindNumber, number))[0]; r.State != ledger.Invalid {
-		t.Errorf("at level 7: got %s, want invalid", r.State)
+	d.finalizeTo(level.RestoreReviews)
+	d.Want(verify.OutcomeClosed, d.Submit(d.Event(d.Authority, lost.KindUsage, usage))...)
+	if got := d.bill(d.acme, january, "4.00").Details.Number; got != "INV-000003" {
+		t.Errorf("got %s, want INV-000003", got)
 	}
 }
 
@@ -431,7 +472,11 @@ func TestLostUsageIsNotSentToStripeAgain(t *testing.T) {
 	d.do(kind.StripeSet, kind.StripeSetBody{Meters: []kind.StripeMeter{{Meter: "units", Event: "units"}}})
 	d.do(kind.StripeCustomer, kind.StripeCustomerBody{Customer: d.acme, Stripe: "cus_1"})
 	backup, _ := d.loseFour()
-	d.record(d.restore(backup))
+	d.reverse(d.send(d.event(d.shop, "reversed", d.acme, 100)), "a mistake")
+	d.send(d.external(d.shop, "held", "unknown", 1000))
+	d.do(kind.CustomerSet, kind.CustomerBody{ID: d.acme, Account: d.acme, Currency: "EUR", Externals: []nhi.Digest{kind.External(d.Tenant, kind.ExternalCustomer, "unknown")}})
+	d.uploadWithoutAddenda()
+	d.restore(backup)
 	d.send(d.event(d.shop, "new", d.acme, 10))
 
 	snap := d.Read()

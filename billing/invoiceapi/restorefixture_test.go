@@ -2,48 +2,46 @@ package invoiceapi
 
 import (
 	"bytes"
-	"context"
-	"encoding/json"
-	"log/slog"
 	"testing"
 	"time"
 
-	"google.golang.org/protobuf/proto"
-
-	"github.com/creto-systems/creto/billing"
-	"github.com/creto-systems/creto/billing/invoicing"
 	"github.com/creto-systems/creto/billing/lost"
-	"github.com/creto-systems/creto/internal/bucket"
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/backup"
+	"github.com/creto-systems/creto/ledger/keyring"
 	"github.com/creto-systems/creto/ledger/ledgertest"
-	"github.com/creto-systems/creto/ledger/logquery"
+	"github.com/creto-systems/creto/ledger/restorelog"
+	"github.com/creto-systems/creto/ledger/segment"
 	"github.com/creto-systems/creto/ledger/verify"
-	"github.com/creto-systems/creto/meter"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
-	"github.com/creto-systems/creto/ops/archive"
-	"github.com/creto-systems/creto/ops/lostevents"
-	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
-// disaster is a world with an archive, a customer and two senders. A unit costs 4 EUR.
+// disaster is a world with a customer and two senders. A unit costs 4 EUR.
 type disaster struct {
 	*world
 	t          *testing.T
-	dir        string
+	dir        string // of the archive
 	acme       nhi.ID
 	shop, till *ledgertest.Identity
-	report     *lostevents.Report // of the last restore
-	trust      *verify.Trust      // of the clusters that were lost
+
+	// survived has the log of each cluster, as far as a bucket has it. The running one is the last.
+	survived [][]survivor
 
 	price func(*nhi.Event) string // the leader's quotes; nil if there are none
+}
+
+// survivor is an event that a restore can read.
+type survivor struct {
+	segment.Event
+	addenda []nhi.Addendum
 }
 
 func newDisaster(t *testing.T) *disaster { return newDisasterIn(t, newWorld(t)) }
 
 func newDisasterIn(t *testing.T, w *world) *disaster {
-	d := &disaster{world: w, t: t, dir: t.TempDir()}
+	d := &disaster{world: w, t: t, dir: t.TempDir(), survived: make([][]survivor, 1)}
 	d.book = d.activate("id: standard\ncurrency: EUR\neffective: 2026-01-01\ncharges:\n" +
 		"  - {id: units, meter: units, where: {model: [small]}, tiers: [{price: 4}]}\n")
 	d.acme, d.shop, d.till = d.addCustomer("acme"), d.Register("shop", registry.Service), d.Register("till", registry.Service)
@@ -77,100 +75,89 @@ func (d *disaster) send(events ...ledgertest.Signed) (index uint64) {
 	return index
 }
 
-// archiving is the archiver's view of a disaster.
-type archiving struct{ d *disaster }
-
-func (archiving) Leading() bool                  { return true }
-func (a archiving) Now() int64                   { return a.d.Now }
-func (archiving) Audited(context.Context) uint64 { return 0 }
-
-func (a archiving) Propose(_ context.Context, command *ledger.Command) (any, error) {
-	return a.d.TryApply(command)
-}
-
-func (a archiving) Anchor(context.Context, nhi.ID, uint64) (ledger.Anchor, error) {
-	a.d.Seal()
-	return a.d.Anchor(), nil
-}
-
-func (d *disaster) archive() {
+// upload lets the log so far survive a disaster, with the addenda that are not erased.
+func (d *disaster) upload() {
 	snap := d.Read()
-	tenant := must(snap.Tenant(d.Tenant))(d.t)
-	size := must(snap.Head(d.Slot))(d.t).Size
-	snap.Close()
-	store := must(bucket.Open("file://" + d.dir))(d.t)
-	a := archive.New(archive.Config{Log: d.Log, Cluster: archiving{d}, Bucket: store, Logger: slog.New(slog.DiscardHandler)})
-	for !must(a.Flush(d.t.Context(), tenant, size))(d.t) {
-	}
-}
-
-// trustAll adds the running cluster to the trust in the earlier ones.
-func (d *disaster) trustAll() *verify.Trust {
-	running := d.Trust()
-	if d.trust != nil {
-		running.Logs, running.Quorum = append(running.Logs, d.trust.Logs...), verify.QuorumNone
-	}
-	d.trust = running
-	return running
-}
-
-// restore restores a backup an hour later, and returns the tenant's file, or nil.
-func (d *disaster) restore(backup []byte) *lost.File {
-	d.t.Helper()
-	trust := d.trustAll()
-	d.Load(backup)
-	snap := d.Read()
-	d.report = lostevents.Read(d.t.Context(), lostevents.Config{Backup: snap, Keys: d.kek, Archive: "file://" + d.dir, Trust: trust})
-	snap.Close()
-	d.Advance(time.Hour)
-	d.Restore(backup)
-	d.Genesis.LogKey = d.VKey(verify.SpineOrigin(ledgertest.Cluster)) // for Trust
-	if d.report.Tenants[0].File == nil {
-		return nil
-	}
-	return must(lost.ReadFile(bytes.NewReader(must(json.Marshal(d.report.Tenants[0].File))(d.t))))(d.t)
-}
-
-// View implements meter.Reads.
-func (d *disaster) View(ctx context.Context, tenant nhi.ID, c cretov1.Consistency, fn func(ledger.View, *cretov1.ReadInfo) error) error {
-	return d.Snapshot(ctx, tenant, c, func(snap *ledger.Snapshot, t ledger.Tenant, info *cretov1.ReadInfo) error {
-		return fn(must(snap.View(t))(d.t), info)
-	})
-}
-
-// listEvents is ListEvents with one page.
-func (d *disaster) listEvents(ctx context.Context, request proto.Message) (any, error) {
-	f, page := request.(*cretov1.ListEventsRequest).GetFilter(), new(cretov1.ListEventsResponse)
-	q := ledger.Query{Kind: f.GetKind(), FromTime: f.GetFromTimeNs(), FromIndex: f.GetFromIndex(), ToIndex: f.GetToIndex()}
-	if len(f.GetKinds()) > 0 {
-		q.Kinds = &f.Kinds
-	}
-	if f.GetOutcome() != "" {
-		q.Outcome = new(verify.OutcomeAccepted)
-	}
-	return page, d.Snapshot(ctx, d.Tenant, 0, func(snap *ledger.Snapshot, t ledger.Tenant, info *cretov1.ReadInfo) error {
-		page.Read = info
-		for e, err := range logquery.Events(snap, t.Slot, q) {
-			if err != nil {
-				return err
-			}
-			stored := d.Stored(e.Index)
-			page.Events = append(page.Events, &cretov1.EventView{Index: e.Index, Leaf: stored.Raw, Payload: stored.Payload, Detail: stored.Detail})
+	defer snap.Close()
+	log := make([]survivor, must(snap.Head(d.Slot))(d.t).Size)
+	for i := range log {
+		e := d.Stored(uint64(i))
+		log[i].Event = segment.Event{Raw: e.Raw, Leaf: e.Leaf, Payload: e.Payload, Detail: e.Detail}
+		for _, sealed := range must(snap.Addenda(d.Slot, e.Index))(d.t) {
+			log[i].addenda = append(log[i].addenda, must(keyring.OpenAddendum(d.kek, d.LedgerID, d.Tenant, sealed))(d.t))
 		}
-		return nil
-	})
+	}
+	d.survived[len(d.survived)-1] = log
 }
 
-func (d *disaster) log() *lost.Log {
-	conn, m := invoicing.Direct{cretov1.EventService_ListEvents_FullMethodName: d.listEvents}, meter.New()
-	billing.New(m).RegisterService(conn, m, d)
-	return &lost.Log{Conn: conn, Tenant: d.Tenant, Timeout: time.Minute}
+// uploadWithoutAddenda is upload to an archive.
+func (d *disaster) uploadWithoutAddenda() {
+	d.upload()
+	for i := range d.survived[len(d.survived)-1] {
+		d.survived[len(d.survived)-1][i].addenda = nil
+	}
 }
 
-func (d *disaster) plan(f *lost.File) *lost.Plan {
+// saved is a backup with its keyring.
+type saved struct{ state, keys []byte }
+
+func (d *disaster) backup() saved {
+	state := d.Backup()
+	snap := d.Read()
+	defer snap.Close()
+	var keys bytes.Buffer
+	must(backup.Write(snap, &keys, backup.Options{Content: backup.Keyring, Node: d.Node.ID, Signer: d.Node.Key, Created: d.Now, Checkpoint: d.Anchor().Note}))(d.t)
+	return saved{state, keys.Bytes()}
+}
+
+// restore does all that an operator does: it restores a backup an hour later, and confirms the review.
+func (d *disaster) restore(b saved) (summaries []lost.Summary) {
 	d.t.Helper()
-	return must(lost.NewPlan(d.t.Context(), d.log(), f))(d.t)
+	summaries = d.restoreUnconfirmed(b)
+	d.confirm()
+	return summaries
 }
+
+// restoreUnconfirmed returns a summary for each surviving log that continues the backup.
+func (d *disaster) restoreUnconfirmed(b saved) (summaries []lost.Summary) {
+	d.t.Helper()
+	d.Advance(time.Hour)
+	d.RestoreRecording(b.state, b.keys, d.kek, func(w *restorelog.Writer, restored *ledger.Snapshot) {
+		v := must(restored.View(must(restored.Tenant(d.Tenant))(d.t)))(d.t)
+		r, size := lost.NewRecorder(w, v), v.NextIndex()
+		last := must(restored.Leaf(d.Slot, size-1))(d.t)
+		for _, log := range d.survived {
+			if uint64(len(log)) < size || !bytes.Equal(log[size-1].Raw, last) {
+				continue
+			}
+			for _, e := range log[size:] {
+				must(0, r.Add(&e.Event, e.addenda))(d.t)
+			}
+			summaries = append(summaries, must(r.Finish(true))(d.t))
+		}
+	})
+	d.survived = append(d.survived, nil)
+	d.Genesis.LogKey = d.VKey(verify.SpineOrigin(ledgertest.Cluster)) // for Trust
+	return summaries
+}
+
+const kindReview = "test.review"
+
+// reviewer stands for the console's page, which ends the review of a restore.
+type reviewer struct{}
+
+func (reviewer) Name() string           { return "review" }
+func (reviewer) Tables() []ledger.Table { return []ledger.Table{ledger.TableRestore} }
+
+func (reviewer) Expire(ledger.View, ledger.Timer, ledger.Stamp) ledger.Decision {
+	return ledger.Decision{}
+}
+
+func (reviewer) Decide(ledger.View, *ledger.Event, ledger.Stamp) ledger.Decision {
+	return ledger.Decision{Writes: []ledger.Write{ledger.EndReview()}}
+}
+
+func (d *disaster) confirm() { d.do(kindReview, struct{}{}) }
 
 // submit submits an event with the leader's quotes.
 func (d *disaster) submit(e ledgertest.Signed) ledger.EventResult {
@@ -179,53 +166,4 @@ func (d *disaster) submit(e ledgertest.Signed) ledger.EventResult {
 		defer func() { d.Verdict.Quotes = "" }()
 	}
 	return d.Submit(e)[0]
-}
-
-// sign commits a plan's steps as the authority.
-func (d *disaster) sign(p *lost.Plan) {
-	d.t.Helper()
-	for _, step := range p.Steps {
-		e := d.Event(d.Authority, step.Kind, step.Body)
-		e.Event.Account = step.Account
-		d.send(e)
-	}
-}
-
-// drain plays the leader.
-func (d *disaster) drain() {
-	d.t.Helper()
-	leader := lost.Leader{Log: d.Log, Leading: func() bool { return true }, Submit: func(_ context.Context, _ nhi.ID, payloads [][]byte) error {
-		var events []ledgertest.Signed
-		for _, payload := range payloads {
-			events = append(events, ledgertest.Signed{Event: must(nhi.DecodeEvent(payload))(d.t), By: d.Node})
-		}
-		for _, e := range events {
-			if r := d.submit(e); r.Err != nil {
-				return r.Err
-			}
-		}
-		return nil
-	}}
-	if err := leader.Drain(d.t.Context()); err != nil {
-		d.t.Fatal(err)
-	}
-}
-
-func (d *disaster) await(p *lost.Plan) error {
-	return p.Await(d.t.Context(), func(uint64, uint64) {})
-}
-
-// record does what `creto usage restore` does.
-func (d *disaster) record(f *lost.File) *lost.Plan {
-	d.t.Helper()
-	p := d.plan(f)
-	d.sign(p)
-	d.drain()
-	if err := d.await(p); err != nil {
-		d.t.Fatal(err)
-	}
-	if p.Unfinished {
-		d.record(f)
-	}
-	return p
 }

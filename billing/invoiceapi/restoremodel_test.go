@@ -3,18 +3,22 @@ package invoiceapi
 import (
 	"crypto/sha256"
 	"fmt"
+	"maps"
 	"math"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/creto-systems/creto/billing/lost"
 	"github.com/creto-systems/creto/gateway/calls"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/ledgertest"
 	"github.com/creto-systems/creto/ledger/level"
+	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/messaging"
 	message "github.com/creto-systems/creto/messaging/kind"
 	"github.com/creto-systems/creto/meter"
@@ -55,7 +59,7 @@ type history struct {
 
 	open       []*work
 	reports    []ledgertest.Signed // since the backup
-	reversible []uint64            // since the backup
+	reversible []uint64
 }
 
 // work is a lease, a model call or a sandbox.
@@ -82,13 +86,11 @@ func (c charger) Charge(v ledger.View, at ledger.Stamp, _ []uint64, u sandbox.Ch
 	return d
 }
 
-// quote prices a refund at 2 EUR. Any other event has a price that depends on its kind, so it would
-// cost something else as usage.
+// quote prices a refund at 2 EUR, as the book does. Any other event but a lease's has a price that
+// depends on its kind, so it would cost something else as usage.
 func quote(ev *nhi.Event) string {
 	q := kind.Quote{Meter: euros, Cost: uint64(len(ev.Kind))}
-	if b, err := kind.DecodeUsageBody(ev.Body); ev.Kind == kind.Usage && err == nil && b.Quantities[0].Meter == "refunds" {
-		q.Cost = b.Quantities[0].N * 2e9
-	} else if ev.Kind == kind.Reserve {
+	if ev.Kind == kind.Reserve {
 		q.Rates = []kind.Rate{{Meter: "refunds", Cost: 2e9, Per: 1}}
 	}
 	return kind.EncodeQuotes([]kind.Quote{q})
@@ -166,9 +168,6 @@ func (h *history) byToken(by *ledgertest.Identity, name string, account nhi.ID, 
 func (h *history) amount() uint64 { return 1 + h.random.Uint64N(9) }
 
 func (h *history) step() {
-	if h.random.IntN(40) == 0 {
-		h.accept(h.Event(h.Authority, kind.Renumber, struct{}{}))
-	}
 	account := h.accounts[h.random.IntN(len(h.accounts))]
 	switch n := h.random.IntN(16); {
 	case n == 0:
@@ -302,22 +301,29 @@ func (h *history) totals() map[string]string {
 	return totals
 }
 
+func wantAllRecorded(t *testing.T, summaries []lost.Summary) {
+	t.Helper()
+	for _, s := range summaries {
+		if len(s.Unrecorded) > 0 {
+			t.Errorf("got %+v, want nothing left to a person", s.Unrecorded)
+		}
+	}
+}
+
 func TestRestoredTotalsEqualThoseWithoutTheDisaster(t *testing.T) {
 	for seed := range uint64(24) {
-		replay := []string{"never", "before", "after", "only the last close, before"}[seed%4]
-		t.Run(fmt.Sprint(seed, " ", replay), func(t *testing.T) {
+		replay, atMonthsEnd := seed%2 == 0, seed%3 == 0
+		t.Run(fmt.Sprint(seed, " replay ", replay), func(t *testing.T) {
 			h := newHistory(t, seed)
 			steps := 60
 			for range h.random.IntN(steps) {
 				h.step()
 				steps--
 			}
-			survivor := h.lease(h.acme) // its holder closes it after the archive's end
+			survivor := h.lease(h.acme) // its holder closes it after the last upload
 			survivor.advance()
-			backup := h.Backup()
-			var size uint64
-			h.WithView(h.Tenant, func(v ledger.View) { size = v.NextIndex() })
-			h.reports, h.reversible = nil, nil
+			backup := h.backup()
+			h.reports = nil
 			for range steps {
 				h.step()
 			}
@@ -325,101 +331,66 @@ func TestRestoredTotalsEqualThoseWithoutTheDisaster(t *testing.T) {
 			for _, w := range h.open {
 				h.report(w.end()...)
 			}
-			h.archive()
+			h.upload()
 			last := survivor.end()[0]
-			h.accept(last)
-			want := h.totals()
-
-			file := h.restore(backup)
-			resend := func(when string) {
-				for _, e := range h.reports {
-					// The checklist names the calls that were open at the backup. Here their gateway ends them.
-					b, err := kind.DecodeCallSettleBody(e.Event.Body)
-					isOpenCall := e.Event.Kind == kind.CallSettle && err == nil && b.Call < size
-					if e.Event.Kind == kind.Close && e.Event.Gateway != nil {
-						e.By = h.Node
-					}
-					if when == replay || when == "after" && isOpenCall {
-						h.submit(e)
-					}
-				}
-			}
-			resend("before")
-			if replay == "only the last close, before" {
+			if !atMonthsEnd {
 				h.accept(last)
 			}
-			plan := h.record(file)
-			resend("after")
-			h.submit(last)
-			if again := h.plan(file); len(again.Steps) > 0 {
-				t.Errorf("got %d more steps, want none", len(again.Steps))
-			}
-			for _, u := range h.disaster.report.Tenants[0].Usage {
-				if u.NotRecordable != "" && u.NotRecordable != "its model call was open at the backup" {
-					t.Errorf("got %+v, want it in the file", u)
-				}
-			}
-			t.Logf("recorded %d, duplicates %d, unbilled %d, billed again %d", plan.Recorded, plan.Duplicates, plan.Unbilled, plan.Rebilled)
-			diff := cmp.Diff(want, h.totals())
-			if plan.Rebilled > 0 && diff == "" || plan.Rebilled == 0 && diff != "" || plan.Refused+plan.Reassigned > 0 {
-				t.Errorf("got the problems %q, and these totals (-want +got):\n%s", plan.Problems(), diff)
-			}
-		})
-	}
-}
-
-// A retried job reserves with the same key, and settles if it gets a reservation.
-func TestRetriedReservationCountsOnce(t *testing.T) {
-	for when, wantGranted := range map[string]bool{"before": true, "after": false, "refused before": false} {
-		t.Run(when, func(t *testing.T) {
-			h := newHistory(t, 1)
-			backup := h.Backup()
-			reserve := h.byToken(h.Node, kind.Reserve, h.acme, kind.ReserveBody{Meter: "refunds", Want: 50})
-			job := func() (granted bool) {
-				reserve.By = h.Node
-				r := h.submit(reserve)
-				if r.Outcome.Accepted() {
-					h.accept(h.byToken(h.Node, kind.Close, h.acme, kind.CloseBody{Lease: must(kind.DecodeGrant(r.Detail))(t).Lease, Spent: 17}))
-				}
-				return r.Outcome.Accepted()
-			}
-			job()
-			h.archive()
 			want := h.totals()
 
-			file := h.restore(backup)
-			var granted bool
-			switch when {
-			case "before":
-				granted = job()
-			case "refused before":
-				verdict := h.Verdict
-				h.Verdict.Outcome = ledger.VerdictDeny
-				granted = job()
-				h.Verdict = verdict
+			if atMonthsEnd {
+				h.Now = day(time.March, 1)
 			}
-			h.record(file)
-			if when == "after" {
-				granted = job()
+			wantAllRecorded(t, h.restore(backup))
+			for _, e := range h.reports {
+				if e.Event.Kind == kind.Close && e.Event.Gateway != nil {
+					e.By = h.Node
+				}
+				if replay {
+					h.submit(e)
+				}
 			}
-			if granted != wantGranted {
-				t.Errorf("got a reservation for the retry: %t", granted)
+			if !atMonthsEnd {
+				h.accept(last)
 			}
-			if again := h.plan(file); len(again.Steps) > 0 {
-				t.Errorf("got %d more steps, want none", len(again.Steps))
+			got := h.totals()
+			if atMonthsEnd { // the usage tables count by commit time
+				counted := func(key, _ string) bool { return strings.HasPrefix(key, "usage ") }
+				maps.DeleteFunc(want, counted)
+				maps.DeleteFunc(got, counted)
 			}
-			if diff := cmp.Diff(want, h.totals()); diff != "" {
+			if diff := cmp.Diff(want, got); diff != "" {
 				t.Errorf("totals (-want +got):\n%s", diff)
 			}
 		})
 	}
 }
 
+// A retried job reserves with the same key, and settles if it gets a reservation.
+func TestSettledReservationCannotBeMadeAgain(t *testing.T) {
+	h := newHistory(t, 1)
+	backup := h.backup()
+	reserve := h.byToken(h.Node, kind.Reserve, h.acme, kind.ReserveBody{Meter: "refunds", Want: 50})
+	_, lease := h.grant(reserve)
+	h.accept(h.byToken(h.Node, kind.Close, h.acme, kind.CloseBody{Lease: lease, Spent: 17}))
+	h.upload()
+	want := h.totals()
+
+	h.restore(backup)
+	reserve.By = h.Node
+	if r := h.submit(reserve); r.Outcome != verify.OutcomeClosed {
+		t.Errorf("got %s for the retry, want closed", r.Outcome)
+	}
+	if diff := cmp.Diff(want, h.totals()); diff != "" {
+		t.Errorf("totals (-want +got):\n%s", diff)
+	}
+}
+
 // A second restore of the same backup loses the work of two clusters.
 func TestTotalsAfterASecondRestore(t *testing.T) {
 	for seed := range uint64(12) {
-		between := []string{"recorded again", "job retried", "nothing"}[seed%3]
-		t.Run(fmt.Sprint(seed, " ", between), func(t *testing.T) {
+		firstIsKnown := seed%2 == 0 // to the first restore
+		t.Run(fmt.Sprint(seed, " ", firstIsKnown), func(t *testing.T) {
 			// The second history is the same without a disaster.
 			h, undisturbed := newHistory(t, seed), newHistory(t, seed)
 			work := func(h *history) {
@@ -430,7 +401,7 @@ func TestTotalsAfterASecondRestore(t *testing.T) {
 				for _, w := range h.open {
 					h.report(w.end()...)
 				}
-				h.archive()
+				h.upload()
 				h.runner = nil // a restore revokes it
 			}
 			job := func(h *history, reserve ledgertest.Signed) {
@@ -443,29 +414,25 @@ func TestTotalsAfterASecondRestore(t *testing.T) {
 			work(undisturbed)
 			work(undisturbed)
 
-			backup := h.Backup()
+			backup := h.backup()
 			reserve := h.byToken(h.Node, kind.Reserve, h.acme, body)
 			job(h, reserve)
 			work(h)
-			file := h.restore(backup)
-			switch between {
-			case "recorded again":
-				h.record(file)
-			case "job retried":
+			first := h.survived[0]
+			if !firstIsKnown {
+				h.survived[0] = nil
+			}
+			h.restore(backup)
+			if h.survived[0] = first; !firstIsKnown {
 				job(h, reserve)
 			}
 			work(h)
 
-			h.restore(backup)
-			histories := h.disaster.report.Histories()
-			if len(histories) != 2 || len(histories[0].Problems)+len(histories[1].Problems) > 0 {
-				t.Fatalf("want two branches without problems:\n%s", h.disaster.report.Text())
+			summaries := h.restore(backup)
+			if len(summaries) != 2 {
+				t.Fatalf("got %d branches, want 2", len(summaries))
 			}
-			for _, branch := range histories {
-				if problems := h.record(branch.File).Problems(); len(problems) > 0 {
-					t.Errorf("got the problems %q", problems)
-				}
-			}
+			wantAllRecorded(t, summaries)
 			if diff := cmp.Diff(undisturbed.totals(), h.totals()); diff != "" {
 				t.Errorf("totals (-want +got):\n%s", diff)
 			}

@@ -25,7 +25,8 @@ func (s *session) newInvoicing(warnings *[]*cretov1.InvoiceProblem) *invoicing.S
 // units by calendar month. inv is its document, or nil. A failed review is a warning too, so that it stops no other work.
 func (s *session) review(ctx context.Context, record *cretov1.Invoice, inv *invoice.Invoice) (warnings []*cretov1.InvoiceProblem) {
 	// The invoice that follows an interim one bills the whole month again, less what was billed.
-	if inv == nil || inv.Terms.Known != 0 || len(inv.Terms.Allowances) > 0 || record.GetInterim() || record.GetState() == billing.Void.String() || s.view.Active() < level.Allowances {
+	if inv == nil || inv.Terms.Known != 0 || len(inv.Terms.Allowances) > 0 || record.GetInterim() || s.recorded(record) != nil ||
+		record.GetState() == billing.Void.String() || s.view.Active() < level.Allowances {
 		return nil
 	}
 	src := invoicing.Source{Invoice: inv}

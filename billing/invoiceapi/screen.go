@@ -54,6 +54,9 @@ func (s *session) screen(body *kind.InvoiceBody, inv *invoice.Invoice) error {
 	if inv.Terms.Known == 0 {
 		return errors.New("an earlier release made the draft, which restates no earlier month; upgrade the CLI, and make the invoice again")
 	}
+	if inv.Terms.Known > s.view.NextIndex() {
+		return errors.New("the draft counts events that a restore has lost; make the invoice again")
+	}
 	if _, overlaps := billing.BilledFor(s.view, body.Customer, body.From, body.To); overlaps {
 		return nil // Apply refuses it, and names the invoice
 	}

@@ -208,6 +208,10 @@ func (r *restater) knownTo(last *cretov1.Invoice) (k knowledge, err error) {
 	if err != nil {
 		return k, err
 	}
+	if r.isTakenAsBilled(last, doc) {
+		known := last.GetIssuedIndex()
+		return knowledge{known, known, known, known}, nil
+	}
 	if doc != nil && !isOld(doc) {
 		known := doc.Terms.Known
 		return knowledge{known, known, known, known}, nil
@@ -254,6 +258,10 @@ func (r *restater) touch(ctx context.Context, list []*stretch) error {
 		}
 		if err := r.touchLate(ctx, list, last, known.reversals); err != nil {
 			return err
+		}
+		// Usage that was too old for its month is billed in that of the restore instead.
+		if r.recorded(record) != nil && !r.isTakenAsBilled(record, r.docs[record.GetNumber()]) {
+			mark(last.from, last.to, "")
 		}
 		// The rest of a billing period subtracts what this one would be now.
 		if doc := r.docs[record.GetNumber()]; doc != nil && isOld(doc) && r.isContinued(record) {

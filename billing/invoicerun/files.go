@@ -117,7 +117,11 @@ func (r *run) writeFiles(o *Outcome, noEvidence error) error {
 	for _, w := range warnings {
 		o.Warnings = append(o.Warnings, &invoicing.Error{Code: invoicing.MissingGlyph, Err: fmt.Errorf("%s", w)})
 	}
-	if o.Err = errors.Join(err, noEvidence); err == nil {
+	o.Err = errors.Join(err, noEvidence)
+	if e, ok := errors.AsType[*invoicing.Error](noEvidence); ok && e.Code == invoicing.Notice { // no repeat would get any
+		o.Warnings, o.Err = append(o.Warnings, e), err
+	}
+	if err == nil {
 		if err := maybe.WriteFile(base+".pdf", page.Bytes(), 0o644); err != nil {
 			return err
 		}

@@ -42,6 +42,14 @@ type CheckResult struct {
 // also compares the invoice with the ledger. An adjustment of release 0.8 is recomputed only if the
 // invoice that it corrects is in earlier.
 func (s *Service) Check(ctx context.Context, src Source, earlier []Source) (*CheckResult, error) {
+	r, err := s.check(ctx, src, earlier)
+	if _, isEvidence := src.Log.(*Evidence); err != nil && !isEvidence {
+		err = s.explainRecordedAgain(ctx, src.Invoice, err)
+	}
+	return r, err
+}
+
+func (s *Service) check(ctx context.Context, src Source, earlier []Source) (*CheckResult, error) {
 	r, cfg, outer := new(CheckResult), s.cfg, s.cfg.Warn
 	cfg.Warn = func(w *Error) {
 		r.Wrong = r.Wrong || w.Code == WrongIncluded || w.Code == WrongAdjustment

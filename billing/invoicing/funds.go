@@ -57,6 +57,9 @@ func checkFunds(ctx context.Context, cl Client, tenant []byte, inv *invoice.Invo
 	if err != nil {
 		return "", err
 	}
+	for i := range min(len(funds), len(inv.Terms.Funds)) {
+		funds[i].Since = inv.Terms.Funds[i].Since // a restore can record a fund again at another index
+	}
 	if d := invoice.Diff(&invoice.Invoice{Terms: &invoice.Terms{Funds: inv.Terms.Funds}}, &invoice.Invoice{Terms: &invoice.Terms{Funds: funds}}); d != "" {
 		return d, nil
 	}

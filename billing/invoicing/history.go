@@ -70,7 +70,11 @@ func (h *history) add(leaf *verify.Leaf, payload []byte) {
 		h.complete = false
 		return
 	}
-	h.records = append(h.records, record{leaf.Kind, leaf.Index, leaf.Time, leaf.Outcome.Detail, slices.Clone(event.Body)})
+	at := leaf.Time
+	if _, again := nhi.LostUsageIndex(leaf.Token); again { // see meter.OriginalStamp
+		at = min(at, event.ClientTime)
+	}
+	h.records = append(h.records, record{leaf.Kind, leaf.Index, at, leaf.Outcome.Detail, slices.Clone(event.Body)})
 }
 
 // recordingLog collects the history of a log while it is read.

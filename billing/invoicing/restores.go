@@ -3,6 +3,7 @@ package invoicing
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -32,9 +33,6 @@ func (s *Service) noteRestores(ctx context.Context, period *verify.CompletenessH
 	for _, g := range gaps {
 		for _, note := range g.notes(period.From, period.To, inv.Terms.EventTime != nil) {
 			inv.Details.Note = strings.TrimSpace(inv.Details.Note + "\n" + note)
-			if g.coverage == nil && g.How == ledger.Restored {
-				note += " If the restore has written a lost-TENANT.json, first run `creto usage restore` with it."
-			}
 			s.warn(Notice, "%s", note)
 		}
 	}
@@ -54,7 +52,6 @@ func (g *gap) notes(from, to int64, byEventTime bool) (notes []string) {
 	if inOwnPeriod := byEventTime && g.recorded-g.Cutoff <= int64(invoice.MaxDelay); g.recorded == 0 || inOwnPeriod {
 		return notes
 	}
-	// Senders can replay from the restore on, and the command can run more than once.
 	again := fmt.Sprintf("Usage from %s to %s was lost, and recorded again by %s.", text(g.Cutoff), text(c.Through), text(g.recorded))
 	const effect = "so the total can differ from what it would have been."
 	if g.Cutoff < to && from <= c.Through && to <= g.recorded {
@@ -64,6 +61,33 @@ func (g *gap) notes(from, to int64, byEventTime bool) (notes []string) {
 		notes = append(notes, again+" This invoice bills what was recorded in this period, with this period's prices, tiers and included units, "+effect)
 	}
 	return notes
+}
+
+// explainRecordedAgain replaces an error of Check if a restore has recorded exactly this invoice again.
+// The log that it was computed from is lost, so a difference shows no fault.
+func (s *Service) explainRecordedAgain(ctx context.Context, inv *invoice.Invoice, mismatch error) error {
+	ref, err := parseRef(inv)
+	if err != nil || s.offline() || inv.Details.Number == "" {
+		return mismatch
+	}
+	var again bool
+	err = s.call(ctx, func(ctx context.Context, cl Client) error {
+		of := &cretov1.GetInvoiceRequest_Number{Number: inv.Details.Number}
+		r, err := cretov1.NewBillingServiceClient(cl).GetInvoice(ctx, &cretov1.GetInvoiceRequest{Tenant: ref.tenant[:], Which: of})
+		if err != nil || !IsRecordOf(r.GetInvoice(), inv) {
+			return err
+		}
+		gaps, err := fetchGaps(ctx, cl, ref.tenant)
+		again = slices.ContainsFunc(gaps, func(g gap) bool {
+			return g.Index < r.GetInvoice().GetIssuedIndex() && r.GetInvoice().GetIssuedNs() < g.Resumed
+		})
+		return err
+	})
+	if err != nil || !again {
+		return mismatch
+	}
+	return newError(ArchiveLoss, "invoice %s is the one on the ledger, but a restore has recorded it again, and the log that it was computed from is lost; "+
+		"verify it with its earlier evidence and the trust file from before the restore", inv.Details.Number)
 }
 
 func fetchGaps(ctx context.Context, cl Client, tenant nhi.ID) (gaps []gap, _ error) {

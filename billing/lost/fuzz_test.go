@@ -2,7 +2,6 @@ package lost
 
 import (
 	"bytes"
-	"encoding/json"
 	"testing"
 
 	"github.com/creto-systems/creto/billing"
@@ -16,11 +15,7 @@ func FuzzDecode(f *testing.F) {
 	body, _ := kind.UsageBody{Quantities: []verify.Quantity{{Meter: "units", N: 1}}, Happened: true}.Encode()
 	event, _ := (&nhi.Event{V: 1, Kind: kind.Usage, Body: body, Gateway: &nhi.Gateway{}}).Encode()
 	usage, number, coverage := Usage{Event: event, Committed: 2}, billing.Lost{Number: "INV-000001"}, Coverage{From: 1, Through: 2}
-	file, _ := json.Marshal(File{Version: FileVersion, Coverage: coverage, Numbers: []billing.Lost{number}, Usage: []FileUsage{{Usage: usage}}})
-	if _, err := ReadFile(bytes.NewReader(file)); err != nil {
-		f.Fatal(err)
-	}
-	for _, seed := range [][]byte{file, canon.MustMarshal(UsageBody{[]Usage{usage}}), canon.MustMarshal(number), canon.MustMarshal(coverage)} {
+	for _, seed := range [][]byte{canon.MustMarshal(UsageBody{[]Usage{usage}}), canon.MustMarshal(number), canon.MustMarshal(coverage)} {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {
@@ -32,8 +27,5 @@ func FuzzDecode(f *testing.F) {
 		same(DecodeUsageBody(data))
 		same(DecodeNumber(data))
 		same(DecodeCoverage(data))
-		if file, err := ReadFile(bytes.NewReader(data)); err == nil && file.Coverage.Through < file.Coverage.From {
-			t.Errorf("got the coverage %+v, want an error", file.Coverage)
-		}
 	})
 }

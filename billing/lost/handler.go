@@ -1,6 +1,8 @@
 package lost
 
 import (
+	"context"
+	"errors"
 	"fmt"
 
 	"github.com/creto-systems/creto/billing"
@@ -17,11 +19,18 @@ import (
 // Kinds returns the event kinds of this package.
 func Kinds() []ledger.Kind {
 	ask := func(name string, check func(*nhi.Event) error) ledger.Kind {
-		return ledger.Kind{Name: name, Since: level.LostUsage, Handler: handler{}, InApply: true, Check: check}
+		return ledger.Kind{Name: name, Since: level.LostUsage, Handler: handler{}, InApply: true, Check: check, Hold: refuseAtEdge}
 	}
 	return []ledger.Kind{
 		ask(KindUsage, eventbody.Check(DecodeUsageBody)), ask(KindNumber, eventbody.Check(DecodeNumber)), ask(KindCoverage, eventbody.Check(DecodeCoverage)),
 	}
+}
+
+var errAutomatic = errors.New("a restore records lost usage and invoices itself")
+
+// refuseAtEdge also applies at feature level 8, where no node would sign the usage that an admin queues.
+func refuseAtEdge(context.Context, ledger.View, *nhi.Event, *nhi.PublicKey) error {
+	return errAutomatic
 }
 
 type handler struct{}
@@ -37,7 +46,10 @@ func (handler) Expire(ledger.View, ledger.Timer, ledger.Stamp) ledger.Decision {
 }
 
 func (handler) Decide(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.Decision {
-	if !ledger.ByTenantAdmin(v, ev) {
+	if v.Active() >= level.RestoreReviews && !ev.Lost {
+		return meter.Refuse(verify.OutcomeClosed, errAutomatic.Error())
+	}
+	if !ev.Lost && !ledger.ByTenantAdmin(v, ev) {
 		return meter.Refuse(verify.OutcomeUnauthorized, "only a tenant admin or the tenant's authority can record what a restore has lost")
 	}
 	restore, ok := ledger.LastRestore(v)

@@ -1,9 +1,10 @@
-// Package lost repairs billing after a restore. It records lost usage again under its original sender,
-// ID and time, and voids the numbers of lost invoices and credit notes.
+// Package lost records a tenant's usage and billing records again after a restore.
 //
-// A restore writes a [File]. A [Plan] compares it with the log, and has an admin sign the events of this
-// package. KindUsage only queues usage. The [Leader] then signs each queued event as ordinary usage, so
-// every reader counts it, and its request ID makes a sender's replay a duplicate.
+// A [Recorder] takes the events of the lost log in order, and writes them as the first commands of the new
+// one. Each keeps its sender, ID and time. So every reader counts it, a sender's replay is a duplicate,
+// and an invoice keeps its number.
+//
+// At feature level 8, an admin did that with KindUsage and KindNumber. Apply still decides those.
 package lost
 
 import (
@@ -19,7 +20,8 @@ import (
 	"github.com/creto-systems/creto/nhi/canon"
 )
 
-// The kinds of events. The authority or a tenant admin signs them.
+// The kinds of events. At feature level 8, the authority or a tenant admin signs them. From
+// level.RestoreReviews, the ledger accepts only the KindCoverage of a Recorder.
 const (
 	KindUsage    = "restore.usage"    // body UsageBody
 	KindNumber   = "restore.number"   // body billing.Lost
@@ -42,7 +44,7 @@ type Usage struct {
 	// lease has no gaps, so its events are recorded and then reversed.
 	Unbilled bool `cbor:"3,keyasint,omitzero" json:"unbilled,omitzero"`
 	// Cost is what budgets were charged, by money meter. Without it, the event is priced again.
-	Cost map[string]Amount `cbor:"4,keyasint,omitempty" json:"cost,omitempty"`
+	Cost map[string]uint64 `cbor:"4,keyasint,omitempty" json:"cost,omitempty"`
 }
 
 // UsageBody queues lost usage.
@@ -53,7 +55,7 @@ type UsageBody struct {
 // Coverage says for which time lost usage has been recorded again. Invoices state the rest as unknown.
 type Coverage struct {
 	From    int64 `cbor:"1,keyasint" json:"from_ns,string"`    // the restored state's last commit time
-	Through int64 `cbor:"2,keyasint" json:"through_ns,string"` // the last event in the archive
+	Through int64 `cbor:"2,keyasint" json:"through_ns,string"` // the last lost event that is known
 	// Complete means that no customer's usage of that time is missing.
 	Complete bool   `cbor:"3,keyasint,omitzero" json:"complete"`
 	Events   uint64 `cbor:"4,keyasint,omitzero" json:"-"` // of usage
@@ -62,12 +64,10 @@ type Coverage struct {
 // event is a decoded Usage.
 type event struct {
 	*nhi.Event
-	external nhi.Digest // zero unless it names an external ID
-	amounts  []verify.Quantity
-	quotes   []byte
+	amounts []verify.Quantity
+	quotes  []byte
 
 	lease uint64 // of the restored state, or 0
-	to    uint64 // end of the lease's sequence numbers that it settles; 0 if it closes the lease
 }
 
 // leaseUnits stands for the meter of a lease, which its settlements do not name.
@@ -86,7 +86,7 @@ func (u *Usage) decode() (ev event, err error) {
 	}
 	var quotes []kind.Quote
 	for _, name := range slices.Sorted(maps.Keys(u.Cost)) {
-		quotes = append(quotes, kind.Quote{Meter: name, Cost: uint64(u.Cost[name])})
+		quotes = append(quotes, kind.Quote{Meter: name, Cost: u.Cost[name]})
 	}
 	ev.quotes = []byte(kind.EncodeQuotes(quotes))
 	_, err = kind.DecodeQuotes(string(ev.quotes))
@@ -102,7 +102,7 @@ func (ev *event) readBody() (happened bool, _ error) {
 			return false, err
 		}
 		if ev.amounts = b.Quantities; b.Lease != kind.LostLease {
-			ev.lease, ev.to = b.Lease, b.To
+			ev.lease = b.Lease
 		}
 		return b.Happened || b.Lease != 0, nil
 	case kind.ExternalUsage:
@@ -110,14 +110,14 @@ func (ev *event) readBody() (happened bool, _ error) {
 		if err != nil {
 			return false, err
 		}
-		ev.amounts, ev.external = b.Sorted(), b.External
+		ev.amounts = b.Sorted()
 		return b.Happened, nil
 	case kind.Settle:
 		b, err := kind.DecodeSettleBody(ev.Body)
 		if err != nil {
 			return false, err
 		}
-		ev.amounts, ev.lease, ev.to = []verify.Quantity{{Meter: leaseUnits, N: b.Amount}}, b.Lease, b.To
+		ev.amounts, ev.lease = []verify.Quantity{{Meter: leaseUnits, N: b.Amount}}, b.Lease
 	case kind.Close, kind.WriteOff:
 		b, err := kind.DecodeCloseBody(ev.Body)
 		if err != nil {
@@ -160,11 +160,11 @@ func DecodeNumber(body []byte) (*billing.Lost, error) {
 	if err := canon.Unmarshal(body, b); err != nil {
 		return nil, err
 	}
-	return b, CheckNumber(b)
+	return b, checkNumber(b)
 }
 
-// CheckNumber checks the body of KindNumber.
-func CheckNumber(b *billing.Lost) error {
+// checkNumber checks the body of KindNumber.
+func checkNumber(b *billing.Lost) error {
 	_, _, ok := billing.SplitNumber(b.Number)
 	switch {
 	case !ok:

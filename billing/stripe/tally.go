@@ -172,6 +172,13 @@ func (t *Tally) add(leaf *verify.Leaf) (err error) {
 	if len(t.body.Lines) == kind.MaxStripeLines {
 		return errFull
 	}
+	// The cluster that first accepted a lost event has sent what it causes, under an identifier that is lost too.
+	if _, lost := nhi.LostUsageIndex(leaf.Token); lost {
+		if leaf.Kind == kind.MeterDefine || leaf.Kind == kind.MeterRetire {
+			t.mappings = nil
+		}
+		return nil
+	}
 	t.pending = t.pending[:0]
 	switch leaf.Kind {
 	case kind.StripeResolve, kind.StripeCancel:
@@ -199,10 +206,6 @@ func (t *Tally) add(leaf *verify.Leaf) (err error) {
 
 // used counts a leaf for the meters that are made of it.
 func (t *Tally) used(leaf *verify.Leaf) error {
-	// The cluster that first accepted lost usage has sent it, under an identifier that is lost too.
-	if _, lost := nhi.LostUsageIndex(leaf.Token); lost {
-		return nil
-	}
 	amounts, err := t.measure(leaf, leaf.Index)
 	if err != nil || len(amounts) == 0 {
 		return err

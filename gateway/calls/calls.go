@@ -201,7 +201,7 @@ func (h Calls) reserve(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.
 }
 
 func (h Calls) settle(v ledger.View, ev *ledger.Event, at ledger.Stamp, call *Call, b *kind.CallSettleBody) ledger.Decision {
-	if !call.settledBy(ev) {
+	if !ev.Lost && !call.settledBy(ev) {
 		return meter.Refuse(verify.OutcomeUnauthorized, "only the gateway that reserved a call can settle it, for the same token")
 	}
 	counts := countWrites(call.Agent, append(proposals(b), b.Counts...))

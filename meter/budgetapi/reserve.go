@@ -78,7 +78,7 @@ func (s *service) Reserve(ctx context.Context, req *cretov1.ReserveRequest) (*cr
 		return nil, fmt.Errorf("decode grant %d: %w", r.GetIndex(), err)
 	}
 	resp := &cretov1.ReserveResponse{
-		ReservationId: grant.Lease, Amount: u.format(grant.Granted), Currency: u.currency, Meter: u.meter, ExpiresAtNs: grant.Expires,
+		ReservationId: grant.Lease, Amount: u.format(grant.Granted), Currency: u.currency, Meter: u.meter, ExpiresAtNs: grant.Expires, Index: r.GetIndex(),
 		GrantedAtNs: r.GetTimeNs(), Duplicate: r.GetState() == cretov1.Result_STATE_DUPLICATE, State: meter.LeaseOpen.String(),
 	}
 	if resp.Duplicate {

@@ -79,6 +79,7 @@ func (c *Customers) Decide(v ledger.View, ev *ledger.Event, at ledger.Stamp) led
 	if !meter.MayAdminister(v, ev, ev.Kind, v.Tenant().ID) {
 		return meter.Refuse(verify.OutcomeUnauthorized, "only the authority, or a link that names "+ev.Kind+" on the tenant's root account, may do this")
 	}
+	at = meter.OriginalStamp(ev, at)
 	switch ev.Kind {
 	case kind.CustomerSet:
 		return c.setCustomer(v, ev)

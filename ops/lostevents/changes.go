@@ -72,7 +72,7 @@ func (c *changes) add(e *segment.Event, encoded []byte) error {
 	}
 	r := ruleFor(&event{Event: e, encoded: encoded, body: body, changes: c})
 	subject, _ := c.render(r.subject, body)
-	if r.lifts && !c.restricted[subject] || r.once && c.counts[kind] > 0 {
+	if r.lifts && !c.restricted[subject] {
 		return nil
 	}
 	text, known := c.render(r.text, body)

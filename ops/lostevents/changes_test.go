@@ -41,7 +41,7 @@ inference.progress inference.reconcile inference.reprice inference.reserve infer
 inference.settle invoice.collect invoice.credit invoice.issue message.ack message.open message.prekeys
 message.send meter.define node.diverged outbox.callback outbox.sent outbox.take plan.set quota.account
 quota.account.customer quota.account.rename quota.close quota.correct quota.grant quota.raise
-quota.release quota.reserve quota.settle quota.writeoff restore.coverage restore.number restore.usage sandbox.bind
+quota.release quota.renumber quota.reserve quota.settle quota.writeoff restore.coverage restore.number restore.usage sandbox.bind
 sandbox.claim sandbox.create sandbox.extend sandbox.node sandbox.offer sandbox.sample sandbox.token
 sandbox.usage setup.emergency setup.operator setup.run stripe.batch stripe.cancel stripe.notice
 stripe.payment stripe.refresh stripe.resolve stripe.sent supervision.gap system.access.unconfirmed
@@ -155,8 +155,6 @@ func TestChanges(t *testing.T) {
 			{registry.KindTokenRevoke, &registry.TokenRevokeBody{Token: nhi.Digest{1}}, nil, ""},
 			{registry.KindErase, &registry.EraseBody{Index: 1}, nil, "Erased the personal data of event 1: creto erase leaf 1"},
 			{registry.KindErase, &registry.EraseBody{Index: 999}, nil, ""},
-			{meter.Renumber, &struct{}{}, nil, "Renumbered the leases: creto quota renumber"},
-			{meter.Renumber, &struct{}{}, nil, ""},
 			{oversight.Denied, &oversight.Resolution{Request: 999}, nil, "Denied request 999: NOTHING"},
 			{oversight.Claim, &oversight.ClaimBody{Request: 1}, nil, "Claimed request 1, so its action may have run; do not approve it again: creto approval cancel 1"},
 			{oversight.Claim, &oversight.ClaimBody{Request: 999}, nil, ""},

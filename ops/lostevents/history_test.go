@@ -177,7 +177,7 @@ func TestSeparatesBranches(t *testing.T) {
 	// The restored cluster's objects extend the first backup too, but begin with that restore.
 	r := w.report(first, both)
 	w.want(r, people(w.ada))
-	if b := r.Tenants[0].Branches; len(b) != 1 || len(b[0].Changes) != 2 || !strings.HasSuffix(b[0].FileName, "-2.json") {
+	if b := r.Tenants[0].Branches; len(b) != 1 || len(b[0].Changes) != 2 {
 		t.Errorf("got the branches %+v, want one with both later suspensions", b)
 	}
 }

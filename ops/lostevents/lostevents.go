@@ -13,7 +13,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/creto-systems/creto/billing/lost"
 	"github.com/creto-systems/creto/internal/bucket"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/keyring"
@@ -44,20 +43,10 @@ type Tenant struct {
 	Tenant string `json:"tenant"`
 	Events uint64 `json:"events"` // after the backup, and verified
 	// Through is the time of the last of these events. Later ones are unknown.
-	Through   time.Time    `json:"through,omitzero"`
-	Changes   []Change     `json:"changes,omitempty"` // in log order
-	Spend     []Spend      `json:"spend,omitempty"`
-	OpenCalls []Settlement `json:"open_calls,omitempty"`
-	Problems  []string     `json:"problems,omitempty"` // why the lists may be incomplete
+	Through  time.Time `json:"through,omitzero"`
+	Changes  []Change  `json:"changes,omitempty"`  // in log order
+	Problems []string  `json:"problems,omitempty"` // why the lists may be incomplete
 
-	Usage    []Usage   `json:"usage,omitempty"`
-	Invoices []Invoice `json:"invoices,omitempty"` // and credit notes
-	// FileName is where the caller must save File, beside the checklist. It is empty if File is nil.
-	FileName string     `json:"file,omitempty"`
-	File     *lost.File `json:"-"`
-
-	// Unpriced counts the settled reservations whose price Spend lacks, because no event states it.
-	Unpriced uint64 `json:"unpriced_settlements,omitempty"`
 	// Branches list the further events of clusters that an earlier restore or a rollback has begun.
 	// Their invoices are in Invoices above.
 	Branches []Tenant `json:"branches,omitempty"`
@@ -111,12 +100,7 @@ func (c *Config) read(ctx context.Context) ([]Tenant, error) {
 		if err := ledger.Guard(func() error { return c.readTenant(ctx, tenant, h, &t) }); err != nil {
 			h.problem("%v", err)
 		}
-		if t.Problems = append(t.Problems, h.problems...); t.File != nil && len(h.problems) > 0 {
-			t.File.Coverage.Complete = false
-		}
-		for _, b := range t.Branches { // the time between two branches stays unknown
-			b.File.Coverage = t.File.Coverage
-		}
+		t.Problems = append(t.Problems, h.problems...)
 		reports = append(reports, t)
 		delete(segments, tenant.ID)
 	}
@@ -139,11 +123,10 @@ func (c *Config) readTenant(ctx context.Context, tenant ledger.Tenant, h *histor
 	}
 	h.size, h.root, h.cutoff = head.Size, head.Root, c.Backup.Time()
 	names := NewNames(c.Backup, view, c.Keys)
-	r := &tenantReader{view: view, names: names, documents: newInvoices(view, names), start: *h, listed: make(map[int64]bool)}
+	r := &tenantReader{view: view, names: names, start: *h, listed: make(map[int64]bool)}
 	if err = r.follow(ctx, h, t); err == nil {
 		err = r.readBranches(ctx, h, t)
 	}
-	r.setInvoices(t)
 	return err
 }
 

@@ -26,8 +26,6 @@ type rule struct {
 	subject string
 	// onlyKnown omits an event about something that is newer than the backup.
 	onlyKnown bool
-	// once omits all but the first event of the kind.
-	once bool
 }
 
 // event is an accepted event with its body.
@@ -162,9 +160,6 @@ var rules = map[string]func(*event) rule{
 		return say("Reversed the usage of event {index}", "creto usage reverse {index} --reason {reason}")
 	},
 
-	meter.Renumber: func(*event) rule {
-		return rule{text: "Renumbered the leases", repeat: "creto quota renumber", once: true}
-	},
 	meter.SubscriptionPause: subscription, meter.SubscriptionResume: subscription,
 
 	oversight.Stop: stopRule,

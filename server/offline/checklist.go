@@ -1,7 +1,6 @@
 package offline
 
 import (
-	"encoding/json"
 	"fmt"
 	"math"
 	"path/filepath"
@@ -92,20 +91,8 @@ type CallCheck struct {
 	Deployment string `json:"deployment"`
 }
 
-// save writes ChecklistFile, and each tenant's file of lost usage and invoices.
+// save writes ChecklistFile.
 func (c *Checklist) save(dir string, stopped bool) error {
-	for _, t := range c.Lost.Histories() {
-		if t.File == nil {
-			continue
-		}
-		data, err := json.Marshal(t.File)
-		if err == nil {
-			err = datadir.CreateFile(filepath.Join(dir, t.FileName), data, 0o600)
-		}
-		if err != nil {
-			return err
-		}
-	}
 	return datadir.CreateFile(filepath.Join(dir, ChecklistFile), []byte(c.Text(stopped)), 0o600)
 }
 

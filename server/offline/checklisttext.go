@@ -31,10 +31,6 @@ Erasures: data that was erased after the keyring was written is back. Prepare ag
   keyring, or repeat them: creto erase request ID, creto erase subject ID, creto erase leaf INDEX
 Payments: pending collections stop. Repeat later Stripe links, credit notes, voids and manual
   payments. Then "creto invoice collect NUMBER" finds an earlier charge instead of repeating it.
-Reservations: the late settlement of a lost one can charge a new one with the same ID. To prevent
-  that, a tenant admin runs this before agents resume, unless it was run before the backup:
-    creto quota renumber                a repeat changes nothing
-  If a program uses these IDs as log indexes, restart all holders of reservations instead.
 Spend: budgets lack what was spent after the backup. Compare with the providers' bills, then:
     creto inference calls --unresolved  list calls for "creto inference resolve"
     creto usage add cost_usd=AMOUNT --account ACCOUNT --as KEY  record the rest, such as 0.38USD

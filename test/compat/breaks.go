@@ -29,6 +29,9 @@ var Breaks = []Break{
 		New:       "! exec " + addModel + "soon",
 	},
 	{Changelog: bookKinds, Test: "TestCommandsAndFlags", Report: "creto price mark: removed"},
+	{Changelog: "`usage restore` and `invoice void --lost` are gone", Test: "TestCommandsAndFlags", Report: "creto usage restore: removed"},
+	{Changelog: "`usage restore` and `invoice void --lost` are gone", Test: "TestCommandsAndFlags", Report: "creto invoice void --lost: removed"},
+	{Changelog: "`creto quota renumber` is gone", Test: "TestCommandsAndFlags", Report: "creto quota renumber: removed"},
 	{
 		Changelog: "To verify such an invoice with `--log`, repeat `--book`.",
 		Test:      "TestCommandsAndFlags",

@@ -91,15 +91,10 @@ func TestRestoreListsLostEvents(t *testing.T) {
 		}
 	}
 	checklist := string(readFiles(t, filepath.Join(dir, "restored", "checklist.txt")))
-	wantText(checklist, "Suspended grace (", "took away tenant-admin", "budget of account research (", "model calls: 3",
+	wantText(checklist, "Suspended grace (", "took away tenant-admin", "budget of account research (",
 		"Changes to repeat, among these events: 5")
 	for line := range strings.Lines(checklist) {
-		if file, ok := strings.CutPrefix(strings.TrimSpace(line), "creto usage restore "); ok {
-			authority("usage restore " + filepath.Join(dir, "restored", file))
-		} else if command, ok := strings.CutPrefix(line, "      creto "); ok {
-			if strings.HasPrefix(command, "inference resolve") { // the call is too recent to count as unresolved
-				command += " --force"
-			}
+		if command, ok := strings.CutPrefix(line, "      creto "); ok {
 			authority(command)
 		}
 	}

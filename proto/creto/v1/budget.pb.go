@@ -949,8 +949,7 @@ func (x *ReserveRequest) GetTenantText() string {
 
 type ReserveResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The lease ID in MeterService. It is the log index of the reservation, unless a tenant admin has
-	// run `creto quota renumber`.
+	// The lease ID in MeterService. No restore gives it to another reservation.
 	ReservationId uint64 `protobuf:"varint,1,opt,name=reservation_id,json=reservationId,proto3" json:"reservation_id,omitempty"`
 	Amount        string `protobuf:"bytes,2,opt,name=amount,proto3" json:"amount,omitempty"`
 	// Empty unless the reservation is in money.
@@ -962,8 +961,10 @@ type ReserveResponse struct {
 	Duplicate bool `protobuf:"varint,6,opt,name=duplicate,proto3" json:"duplicate,omitempty"`
 	// One of open, expired, released, closed or written_off. Spend only if it is open.
 	State string `protobuf:"bytes,7,opt,name=state,proto3" json:"state,omitempty"`
-	// The reservation's commit time. Pass it to Settle.
-	GrantedAtNs   int64 `protobuf:"varint,8,opt,name=granted_at_ns,json=grantedAtNs,proto3" json:"granted_at_ns,omitempty"`
+	// The reservation's commit time.
+	GrantedAtNs int64 `protobuf:"varint,8,opt,name=granted_at_ns,json=grantedAtNs,proto3" json:"granted_at_ns,omitempty"`
+	// The log index of the reservation's event.
+	Index         uint64 `protobuf:"varint,9,opt,name=index,proto3" json:"index,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1054,6 +1055,13 @@ func (x *ReserveResponse) GetGrantedAtNs() int64 {
 	return 0
 }
 
+func (x *ReserveResponse) GetIndex() uint64 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
 type SettleRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Tenant        []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
@@ -1061,8 +1069,7 @@ type SettleRequest struct {
 	// Total spent, in the reservation's currency or meter. "0" releases everything. An amount above
 	// the reservation is recorded in full.
 	Amount string `protobuf:"bytes,3,opt,name=amount,proto3" json:"amount,omitempty"`
-	// Optional, from ReserveResponse. After a restore, a later reservation can get the ID of a lost one.
-	// With this field, the lost one's settlement is NOT_FOUND, and does not charge the later one.
+	// Optional, from ReserveResponse. If it differs from the reservation's, the answer is NOT_FOUND.
 	GrantedAtNs int64 `protobuf:"varint,4,opt,name=granted_at_ns,json=grantedAtNs,proto3" json:"granted_at_ns,omitempty"`
 	// Alternative to tenant: the ID as printed by the CLI.
 	TenantText    string `protobuf:"bytes,101,opt,name=tenant_text,json=tenantText,proto3" json:"tenant_text,omitempty"`
@@ -1447,7 +1454,7 @@ const file_creto_v1_budget_proto_rawDesc = "" +
 	"ttlSeconds\x12\"\n" +
 	"\aaccount\x18\a \x01(\tB\b\xbaH\x05r\x03\x18\x80\x02R\aaccount\x12(\n" +
 	"\vtenant_text\x18e \x01(\tB\a\xbaH\x04r\x02\x18\x1aR\n" +
-	"tenantText\"\xfe\x01\n" +
+	"tenantText\"\x94\x02\n" +
 	"\x0fReserveResponse\x12%\n" +
 	"\x0ereservation_id\x18\x01 \x01(\x04R\rreservationId\x12\x16\n" +
 	"\x06amount\x18\x02 \x01(\tR\x06amount\x12\x1a\n" +
@@ -1456,7 +1463,8 @@ const file_creto_v1_budget_proto_rawDesc = "" +
 	"\rexpires_at_ns\x18\x05 \x01(\x03R\vexpiresAtNs\x12\x1c\n" +
 	"\tduplicate\x18\x06 \x01(\bR\tduplicate\x12\x14\n" +
 	"\x05state\x18\a \x01(\tR\x05state\x12\"\n" +
-	"\rgranted_at_ns\x18\b \x01(\x03R\vgrantedAtNs\"\xc6\x01\n" +
+	"\rgranted_at_ns\x18\b \x01(\x03R\vgrantedAtNs\x12\x14\n" +
+	"\x05index\x18\t \x01(\x04R\x05index\"\xc6\x01\n" +
 	"\rSettleRequest\x12\x1f\n" +
 	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12%\n" +
 	"\x0ereservation_id\x18\x02 \x01(\x04R\rreservationId\x12\x1f\n" +

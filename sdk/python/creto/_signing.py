@@ -72,7 +72,7 @@ def same_request(
     """
     first, second = cbor.decode(stored), cbor.decode(payload)
     if first.get(14, {}).get(1, b"").startswith(b"creto/lost-usage/v1\0"):
-        first[12].pop(6, None)  # `creto usage restore` has marked the usage as having happened
+        first[12].pop(6, None)  # a restore has marked the usage as having happened
     if dims and addendum and first[5] == "usage":
         logged = first[12].pop(5, {})
         second[12].pop(5, None)

@@ -90,7 +90,7 @@ def _refuse_customer(customer: str) -> None:
 
 
 def _counted_before_restore(result: JSON) -> bool:
-    """Tell whether `creto usage restore` has used up the event's ID, because it counted the job."""
+    """Tell whether a restore has used up the event's ID, because it counted the job."""
     return "before a restore" in str(detail(result).get(8, ""))
 
 

@@ -115,7 +115,7 @@ export function sameRequest(stored: Uint8Array, sent: Uint8Array, dimensions?: D
   const request = (payload: Uint8Array): Buffer => {
     const event = Fields.fromCbor(payload);
     const body = event.raw(12);
-    // `creto usage restore` has marked the usage as having happened.
+    // A restore has marked the usage as having happened.
     if (body instanceof Map && event.has(14) && event.object(14).bytes(1).indexOf("creto/lost-usage/v1\0") === 0) body.delete(6);
     if (body instanceof Map && dimensions) body.delete(5);
     return encodeCbor([5, 6, 9, 12].map((key) => event.raw(key) ?? null));

@@ -117,7 +117,7 @@ export class SigningWriter implements Writer {
     try {
       const first = (await this.api.request(call, this.api.path(`/events/${conflict.index}`))).object("event");
       const original = first.bytes("payload");
-      // `creto usage restore` uses up the key of a job that it has counted.
+      // A restore uses up the key of a job that it has counted.
       const counted = first.bytes("detail").includes("before a restore");
       return counted || (original.length > 0 && sameRequest(original, payload, dimensions))
         ? Object.assign(readStoredResult(first), { repeated: true })

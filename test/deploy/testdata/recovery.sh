@@ -60,7 +60,6 @@ grep -F 3.15 cluster/checklist.txt
 creto budget get engineering 2>hint.txt && exit 1
 eval "$(grep -o 'rm -f .*' hint.txt)"
 creto budget get engineering | grep -E "1,?000"
-creto usage restore cluster/lost-*.json
 creto kill-switch clear --all
 calls
 creto setup creto.yaml 2>&1 | tee run.txt
