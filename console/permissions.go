@@ -72,6 +72,7 @@ var (
 	resolveCalls = holding("resolving calls", roles.TenantAdmin)
 
 	confirmChanges = holding("confirming change requests", roles.TenantAdmin)
+	reviewRestore  = holding("reviewing a restore", roles.TenantAdmin)
 )
 
 // reading allows a person who can do one of the actions, if only with their own data.

@@ -37,23 +37,33 @@ type secret struct {
 // sendIfProtected turns a form's change into a request if it needs two admins, and leads the person to
 // that request's page. It then returns errResponded.
 func (c requestPages) sendIfProtected(r *request, p *proposal) error {
+	protected := false
+	err := c.cfg.Approvals.Current(r.Context(), r.Tenant, func(state *approvalapi.State) error {
+		protected = ledger.TwoAdmins(state.View) && changereview.NeedsSecond(r.Context(), state, p.Events, c.reviewer(r, r.Human))
+		return nil
+	})
+	if err != nil || !protected {
+		return err
+	}
+	return c.send(r, p, "This change needs two admins, so it is now a request. Nothing has changed yet.")
+}
+
+// send turns a form's change into a request, leads the person to that request's page, and returns errResponded.
+func (c requestPages) send(r *request, p *proposal, notice string) error {
+	switch {
+	case !r.Roles.Has(roles.TenantAdmin):
+		return errNeedsAdmins
+	case !r.HasPasskey():
+		return errNeedsPasskey
+	}
 	var plan *changereview.Plan
 	body := &changerequest.Body{Sender: r.Human, Expires: r.Now + int64(formRequestLife)}
 	err := c.cfg.Approvals.Current(r.Context(), r.Tenant, func(state *approvalapi.State) error {
-		if !ledger.TwoAdmins(state.View) || !changereview.NeedsSecond(r.Context(), state, p.Events, c.reviewer(r, r.Human)) {
-			return nil
-		}
-		switch {
-		case !r.Roles.Has(roles.TenantAdmin):
-			return errNeedsAdmins
-		case !r.HasPasskey():
-			return errNeedsPasskey
-		}
 		plan = changereview.NewPlan(state, change.Requested{Events: p.Events}, state.NextIndex())
 		_, err := changereview.Describe(state, p.Events, r.Now)
 		return err
 	})
-	if err != nil || plan == nil {
+	if err != nil {
 		return err
 	}
 	id, err := c.cfg.Approvals.OpenChange(r.Context(), r.Tenant, body, canon.MustMarshal(plan))
@@ -67,7 +77,6 @@ func (c requestPages) sendIfProtected(r *request, p *proposal) error {
 		}
 		c.setCookie(r, secretCookie, key.Seal(secretBinding(r, id), p.Secret), secretLife)
 	}
-	notice := "This change needs two admins, so it is now a request. Nothing has changed yet."
 	return cmp.Or(c.done(r, r.Path(fmt.Sprint("/requests/", id)), notice), errResponded)
 }
 

@@ -47,6 +47,9 @@ func (c *Console) privateRoutes() {
 	c.private("POST /controls/grants", useControls, c.createStandingGrant)
 	c.private("POST /controls/grants/{id}/revoke", useControls, c.revokeStandingGrant)
 
+	c.private("GET /restore", reviewRestore, restorePages{c}.show)
+	c.private("POST /restore", reviewRestore, restorePages{c}.submit)
+
 	c.private("GET /agents", readAgents, c.agentsPage)
 	c.private("GET /agents/{id}", readAgents, c.withAgent(c.agentPage))
 	c.private("POST /agents/{id}/stop", readAgents, c.withAgent(c.stopAgent(false)))

@@ -35,6 +35,7 @@ type session struct {
 	digest   nhi.Digest // of the token
 	passkeys [][]byte   // IDs of the credentials that work on this console's host
 	stopped  string     // whom a kill switch stops, or ""
+	restored bool       // a restore waits for this person's review
 	teams    []namedID  // that the person manages, by name
 	engine   *roles.Engine
 	own      func() *owned.Set // the agents and accounts that a member sees, for links; set by render
@@ -42,6 +43,9 @@ type session struct {
 
 // Path returns the path of one of the tenant's pages, such as "/approvals".
 func (s *session) Path(page string) string { return TenantPath(s.Tenant, page) }
+
+// AwaitsReview reports whether a restore waits for the person's review.
+func (s *session) AwaitsReview() bool { return s.restored }
 
 // NowMillis returns the cluster's time for console.js, which shows relative times by it.
 func (s *session) NowMillis() int64 { return s.Now / 1e6 }
@@ -87,6 +91,7 @@ func (c *Console) authenticate(r *request) error {
 		if s.CanOpen(roles.ApprovalRead) || s.IsAdmin() {
 			s.stopped = stoppedAgents(state, s.controlsOf())
 		}
+		s.restored = reviewRestore.allows(s) && ledger.AwaitsReview(state.View)
 		return nil
 	})
 	if status.Code(err) == codes.NotFound { // no such tenant

@@ -53,7 +53,7 @@ func TestRemoteBackupRestores(t *testing.T) {
 	to := filepath.Join(dir, "new")
 	cfg := s.config(to)
 	cfg.KEKs = listOf(t, filepath.Join(s.dir, "node1"), []datadir.KEKConfig{{File: datadir.KEKFile}})
-	r, err := offline.PrepareRestore(cfg)
+	r, err := offline.PrepareRestore(t.Context(), cfg)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -186,6 +186,6 @@ func (a *agingTest) restore(t *testing.T) {
 	a.cfg.Dir, a.cfg.Clock = filepath.Join(dir, "new"), a.Clock
 	prepare := saved.config(a.cfg.Dir)
 	prepare.KEK = filepath.Join(saved.dir, "node1", datadir.KEKFile)
-	a.cluster = saved.beginWith(t, a.cfg, must(offline.PrepareRestore(prepare)))
+	a.cluster = saved.beginWith(t, a.cfg, must(offline.PrepareRestore(t.Context(), prepare)))
 	a.admin, a.auditor = a.dial(0, a.ReadToken, false), a.withRole(roles.Auditor)
 }

@@ -209,11 +209,11 @@ func restoresWith(t *testing.T, dir string, keks []datadir.KEKConfig) {
 	s := save(t, absolute)
 	to := filepath.Join(t.TempDir(), "new")
 	cfg := s.config(to)
-	if _, err := offline.PrepareRestore(cfg); !isKEKError(err, keyring.ErrNoKEK) {
+	if _, err := offline.PrepareRestore(t.Context(), cfg); !isKEKError(err, keyring.ErrNoKEK) {
 		t.Errorf("without a key: got %v, want a *KEKError", err)
 	}
 	cfg.KEKs = listOf(t, dir, keks)
-	r, err := offline.PrepareRestore(cfg)
+	r, err := offline.PrepareRestore(t.Context(), cfg)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -381,7 +381,7 @@ func TestRestoreRefuses(t *testing.T) {
 		dir := filepath.Join(t.TempDir(), "new")
 		cfg := s.config(dir)
 		k.change(&cfg)
-		if _, err := offline.PrepareRestore(cfg); err == nil || k.is != nil && !errors.Is(err, k.is) {
+		if _, err := offline.PrepareRestore(t.Context(), cfg); err == nil || k.is != nil && !errors.Is(err, k.is) {
 			t.Errorf("%s: got %v, want %v", name, err, k.is)
 		}
 		if entries, err := os.ReadDir(dir); err == nil && len(entries) > 0 {
@@ -393,7 +393,7 @@ func TestRestoreRefuses(t *testing.T) {
 		t.Fatal(err)
 	}
 	cfg.KEKs = listOf(t, keys, []datadir.KEKConfig{vaulted})
-	if _, err := offline.PrepareRestore(cfg); !errors.Is(err, fs.ErrExist) {
+	if _, err := offline.PrepareRestore(t.Context(), cfg); !errors.Is(err, fs.ErrExist) {
 		t.Errorf("a directory with something in it: got %v, want %v", err, fs.ErrExist)
 	}
 	if _, err := os.Stat(filepath.Join(cfg.Dir, "node1")); err != nil {
@@ -402,7 +402,7 @@ func TestRestoreRefuses(t *testing.T) {
 	// Without the keyring's keys, knowingly.
 	cfg = s.config(filepath.Join(t.TempDir(), "new"))
 	cfg.PartialKeys = true
-	if _, err := offline.PrepareRestore(cfg); err != nil {
+	if _, err := offline.PrepareRestore(t.Context(), cfg); err != nil {
 		t.Errorf("knowingly without the key: %v", err)
 	}
 }
@@ -429,7 +429,7 @@ func TestRestoredStateIsNotForTheOldLog(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "new")
 	cfg := s.config(dir)
 	cfg.KEK = filepath.Join(s.dir, "node1", datadir.KEKFile)
-	r, err := offline.PrepareRestore(cfg)
+	r, err := offline.PrepareRestore(t.Context(), cfg)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -506,7 +506,7 @@ func TestFinishRestoreNamesNodesThatAreGone(t *testing.T) {
 		cfg.Nodes = append(cfg.Nodes, n)
 	}
 	cfg.PartialKeys = true
-	r, err := offline.PrepareRestore(cfg)
+	r, err := offline.PrepareRestore(t.Context(), cfg)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -82,31 +82,20 @@ func (s upgrade) reachServedLevel(ctx context.Context) error {
 	if active, _ := featureLevels(s.hosts.Probes); !needsFinalizing(active) {
 		return nil
 	}
-	var active uint32
-	var supported []uint32
-	isSilent := func(p hosts.Probe) bool { return !p.Answered() }
-	stillStarting := func(error) bool {
-		return s.recovery.RestoredAfterRelease8 && slices.ContainsFunc(s.hosts.Probes, isSilent)
-	}
-	err := s.hosts.Await(ctx, "every host", stillStarting, func() error {
-		s.hosts.Observe(ctx)
-		active, supported = featureLevels(s.hosts.Probes)
-		if i := slices.IndexFunc(s.hosts.Probes, isSilent); i >= 0 {
-			return fmt.Errorf("%w: the cluster is at feature level %d and must be finalized, for which %s must run", hosts.ErrDown, active, s.File.Hosts[i])
-		}
+	s.hosts.Observe(ctx)
+	active, supported := featureLevels(s.hosts.Probes)
+	if !needsFinalizing(active) {
 		return nil
-	})
-	if err != nil || !needsFinalizing(active) {
-		return err
+	}
+	if i := slices.IndexFunc(s.hosts.Probes, func(p hosts.Probe) bool { return !p.Answered() }); i >= 0 {
+		return fmt.Errorf("%w: the cluster is at feature level %d and must be finalized, for which %s must run", hosts.ErrDown, active, s.File.Hosts[i])
 	}
 	oldest := slices.Min(supported)
-	// Nobody wants to roll back a restore to a version that has never run on its hosts.
-	restoredByThisVersion := s.recovery.RestoredAfterRelease8 && oldest > level.MinServed
 	switch {
 	case oldest < level.MinServed:
 		return fmt.Errorf("the cluster is at feature level %d, where this version serves no clients, and %s cannot be finalized to level %d; "+
 			"first upgrade to release 0.8 and finalize", active, s.File.Hosts[slices.Index(supported, oldest)], level.MinServed)
-	case !s.Finalize && !restoredByThisVersion:
+	case !s.Finalize:
 		return fmt.Errorf("the cluster is at feature level %d, where this version serves no clients; first run `creto setup %s --finalize`",
 			active, s.Quote(s.File.Path))
 	}

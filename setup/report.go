@@ -80,6 +80,9 @@ func (s *Setup) report(needs []hosts.Need, m *membership) error {
 		s.explainNoChange(worst(findings))
 	}
 	s.printURLs()
+	if s.review != "" {
+		s.Print("A restore has stopped all agents. They resume when a tenant admin has confirmed %s", s.review)
+	}
 	var downHosts []string
 	for _, f := range findings {
 		if f.kind == down {

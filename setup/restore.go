@@ -15,8 +15,8 @@ import (
 	"github.com/creto-systems/creto/internal/passphrase"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/keyring"
+	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi/keyfile"
-	"github.com/creto-systems/creto/ops/lostevents"
 	"github.com/creto-systems/creto/server/datadir"
 	"github.com/creto-systems/creto/server/offline"
 	"github.com/creto-systems/creto/setup/consent"
@@ -47,8 +47,9 @@ type restorer struct{ *cluster }
 
 func (s restorer) write(ctx context.Context, source string, until time.Time) error {
 	staged := staging(s)
-	if entries, _ := os.ReadDir(s.dir); len(entries) > 0 {
-		return fmt.Errorf("%s has the old cluster's files; stop its nodes, and move it away; to continue a restore that has written it, run setup without --restore", s.dir)
+	oldFiles, _ := os.ReadDir(s.dir)
+	if len(oldFiles) > 0 && s.hosts.Driver.Direct() && slices.ContainsFunc(s.hosts.Probe(ctx, s.recovery.VoterAddrs()...), hosts.Probe.Answered) {
+		return fmt.Errorf("%s has the old cluster's files, and its nodes still run; stop them; to continue a restore, run setup without --restore", s.dir)
 	}
 	if err := s.hosts.Driver.CheckEmpty(ctx, s.File.AllHosts()); err != nil {
 		return err
@@ -72,13 +73,22 @@ func (s restorer) write(ctx context.Context, source string, until time.Time) err
 			return err
 		}
 	}
+	if len(oldFiles) > 0 {
+		kept := s.dir + ".old-" + time.Now().UTC().Format("20060102T150405Z")
+		if err := durable.Rename(s.dir, kept); err != nil {
+			return err
+		}
+		s.Log("Moved the old cluster's files to %s. Keep its trust.txt for earlier receipts and audits.", kept)
+	}
 	if err := errors.Join(staged.clear(), s.keepRecoveryIfRunning(ctx)); err != nil {
 		return err
 	}
-	made, err := s.restoreInto(b, offline.RestoreConfig{Dir: staged.path(), Nodes: s.File.Nodes(), Archive: s.File.Archive, Trust: b.trust, OtherTrusts: b.otherTrusts}, scratch)
+	made, err := s.restoreInto(ctx, b, offline.RestoreConfig{
+		Dir: staged.path(), Nodes: s.File.Nodes(), Backups: s.File.Backups, Archive: s.File.Archive, Trusts: append([]*verify.Trust{b.trust}, b.otherTrusts...),
+	}, scratch)
 	if err == nil {
 		s.recovery.OldCAs = append(s.recovery.OldCAs, bytes.Join([][]byte{s.recovery.CACert, s.recovery.CAKey}, nil))
-		s.recovery.Restored, s.recovery.RestoredAfterRelease8 = true, true
+		s.recovery.Restored = true
 		s.recovery.KeepTrust()
 		if len(s.recovery.Retired) > 0 { // the backup can have any of those keys
 			s.recovery.Rotation = &recovery.Rotation{KEKs: b.retiredKEKs}
@@ -94,14 +104,17 @@ func (s restorer) write(ctx context.Context, source string, until time.Time) err
 	if _, err := staged.publish(); err != nil {
 		return err
 	}
-	s.Log("Restored %s, %s. Later events are lost. Agents stay stopped until you have worked through %s.",
-		b.name, describeAge(made), filepath.Join(s.dir, offline.ChecklistFile))
+	s.Log("Restored %s, %s.", b.name, describeAge(made))
 	if err := checkHasTenant(made); err != nil {
 		s.Log("warning: %v", err)
 	}
-	if slices.ContainsFunc(made.Checklist.Lost.Histories(), func(t lostevents.Tenant) bool { return t.Events > 0 && len(t.Problems) > 0 }) {
-		s.Log("warning: parts of the archive could not be used, so the checklist can lack usage and invoice numbers. Read its warnings before any invoice is issued. "+
-			"If you have a newer %s than the one that you used, keep it, and restore again with it.", s.recovery.Path)
+	for _, t := range made.Lost {
+		if len(made.Lost) > 1 {
+			s.Log("Tenant %s:", t.Tenant)
+		}
+		for _, line := range t.Describe() {
+			s.Log("%s", line)
+		}
 	}
 	return nil
 }
@@ -145,7 +158,7 @@ func (s *Setup) TestRestore(ctx context.Context, source string) error {
 	if b.doubt != "" {
 		s.Log("note: %s", b.doubt)
 	}
-	made, err := r.restoreInto(b, offline.RestoreConfig{Dir: filepath.Join(scratch, "cluster"), Nodes: s.File.Nodes()[:1]}, scratch)
+	made, err := r.restoreInto(ctx, b, offline.RestoreConfig{Dir: filepath.Join(scratch, "cluster"), Nodes: s.File.Nodes()[:1]}, scratch)
 	if err != nil {
 		return err
 	}
@@ -162,7 +175,7 @@ func (s *Setup) TestRestore(ctx context.Context, source string) error {
 }
 
 // restoreInto writes nodes that are ready to start. c names their directory and addresses.
-func (s restorer) restoreInto(b *verifiedBackup, c offline.RestoreConfig, scratch string) (*offline.RestoreResult, error) {
+func (s restorer) restoreInto(ctx context.Context, b *verifiedBackup, c offline.RestoreConfig, scratch string) (*offline.RestoreResult, error) {
 	// The restore reads the key-encryption keys from files laid out as in a node.
 	r, keys := s.recovery, filepath.Join(scratch, "keys")
 	files := hosts.Settings{}
@@ -171,8 +184,8 @@ func (s restorer) restoreInto(b *verifiedBackup, c offline.RestoreConfig, scratc
 	if err := errors.Join(err, files.Write(keys)); err != nil {
 		return nil, err
 	}
-	c.Backup, c.Keyring, c.KEKs, c.CAOnNodes, c.StopAgents = b.state, b.keyring, filepath.Join(keys, datadir.ConfigFile), true, true
-	made, err := offline.PrepareRestore(c)
+	c.Backup, c.Keyring, c.KEKs, c.CAOnNodes = b.state, b.keyring, filepath.Join(keys, datadir.ConfigFile), true
+	made, err := offline.PrepareRestore(ctx, c)
 	if errors.Is(err, keyring.ErrNoKEK) && s.File.OwnsKEK() {
 		return nil, fmt.Errorf("%s lacks the key-encryption key of %s; use a copy from after the last rotation", s.recovery.Path, b.name)
 	} else if err != nil {

@@ -84,8 +84,11 @@ func (l *Leader) running() (keys []requestKey, _ error) {
 				if err != nil {
 					return err
 				}
+				review, _ := ledger.PendingReview(v)
 				for _, r := range request.AllRunning(v) {
-					keys = append(keys, requestKey{t.ID, r.ID})
+					if r.ID > review.Since { // one that a restore has interrupted waits for the review
+						keys = append(keys, requestKey{t.ID, r.ID})
+					}
 				}
 				slot = t.Slot
 			}

@@ -189,3 +189,8 @@ func (r *Recorder) moveInvoice(x *entry, name, number, reason string) error {
 	ev.ID, ev.Kind, ev.Body = newID(x.Leaf, len(name)), name, canon.MustMarshal(kind.MoveBody{Number: number, Reason: reason})
 	return r.record(x, ev, r.branch.counts(fmt.Sprintf("%s of invoice %s", name, number), fixRepeat))
 }
+
+// Records reports whether a Recorder takes care of the changes of a kind, so that no admin must repeat them.
+func Records(name string) bool {
+	return isRecord(name) || name == kind.Reverse || name == kind.MoveAccount
+}

@@ -125,6 +125,12 @@ func (w *Writer) Record(tenant nhi.ID, events ...Event) (results []ledger.EventR
 	return results, nil
 }
 
+// Restores reports whether the restore concerns a tenant. It leaves out one that is closed or has no events.
+func (w *Writer) Restores(tenant nhi.ID) bool {
+	_, err := w.restoreOf(tenant)
+	return err == nil
+}
+
 func (w *Writer) restoreOf(id nhi.ID) (restore ledger.Restore, _ error) {
 	snap, err := w.Read()
 	if err != nil {

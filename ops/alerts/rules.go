@@ -22,7 +22,7 @@ var unmailed = map[string]string{
 	"people":      "The person is told when they sign in",
 	"sandboxes":   "The person who starts a sandbox is told",
 	"channels":    "Requests still wait in the console and escalate",
-	"restore":     "It is on the checklist of the restore",
+	"restore":     "Setup and the console show it",
 	"roles":       "It is advice on the configuration, and stops no work",
 	"scim":        "It is advice on the configuration, and stops no work",
 	"supervision": "It is advice on the configuration, and stops no work",

@@ -76,17 +76,24 @@ func (r *replayer) run(ctx context.Context) (err error) {
 		r.out.Loss, r.out.Erasures = r.describeLoss(), r.describeErasures(r.end, false)
 		return nil
 	}
-	// An object that fails may have changed the store, so the replay starts again without it.
-	for failed := new(logObject); failed != nil; {
-		if failed, err = r.applyLog(ctx); err != nil {
-			return err
-		}
+	if err := r.applyUsable(ctx); err != nil {
+		return err
 	}
 	r.out.Loss = r.describeLoss()
 	if err := r.repeatErasures(ctx); err != nil {
 		return err
 	}
 	return r.writeBackup()
+}
+
+// applyUsable applies the log up to its first unusable object. One that fails may have changed the
+// store, so the replay starts again without it.
+func (r *replayer) applyUsable(ctx context.Context) error {
+	for {
+		if failed, err := r.applyLog(ctx); failed == nil || err != nil {
+			return err
+		}
+	}
 }
 
 // plan returns the usable objects that follow the base without a gap.

@@ -34,8 +34,7 @@ func (r *replayer) repeatErasures(ctx context.Context) error {
 	}
 	var erasures []replay.Erasure
 	for _, o := range r.objects {
-		// Commands that cannot be replayed were still committed, if a voter has signed for them.
-		if o.to <= r.end.To || o.err != nil && !errors.Is(o.err, replay.ErrDiverged) || !slices.Contains(r.keys, o.signer()) {
+		if !r.wasCommittedLater(o) {
 			continue
 		}
 		if erasures = append(erasures, o.Erasures...); o.from <= known.To && o.to > known.To {
@@ -47,6 +46,13 @@ func (r *replayer) repeatErasures(ctx context.Context) error {
 		return replay.Erase(r.store, erasures, nil)
 	}
 	return withFile(keyring, func(later io.Reader) error { return replay.Erase(r.store, erasures, later) })
+}
+
+// wasCommittedLater reports whether an object has commands after the end of the replay. Those that
+// cannot be replayed were still committed, if a voter has signed for them.
+func (r *replayer) wasCommittedLater(o *logObject) bool {
+	isIntact := o.err == nil || errors.Is(o.err, replay.ErrDiverged)
+	return o.to > r.end.To && isIntact && slices.Contains(r.keys, o.signer())
 }
 
 // downloadLaterKeyring returns a keyring's path and position, or "" and the end of the replay if there is no usable one.

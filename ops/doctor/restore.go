@@ -19,7 +19,8 @@ const maxPendingPages = 10
 type Restore struct {
 	Cutoff             int64 // ns; 0 if nothing is left
 	Requests, Standing int
-	Err                error // why the counts may be incomplete
+	Stop               *cretov1.KillSwitch // of all agents, or nil
+	Err                error               // why the counts may be incomplete
 }
 
 // SurveyRestore counts the pending requests and the standing grants that a restore has voided.
@@ -42,14 +43,27 @@ func SurveyRestore(ctx context.Context, conn grpc.ClientConnInterface, tenant nh
 	}
 	controls, err := cretov1.NewApprovalServiceClient(conn).GetControls(ctx, &cretov1.GetControlsRequest{Tenant: tenant[:]})
 	s.Err = cmp.Or(s.Err, err)
+	for _, stop := range controls.GetKillSwitches() {
+		if stop.GetAgent() == "" {
+			s.Stop = stop
+		}
+	}
 	for _, g := range controls.GetStandingGrants() {
 		count(&s.Standing, g.GetRestoredToNs())
 	}
 	return s
 }
 
-// CheckRestore warns while approvals from before a restore are unconfirmed.
+// CheckRestore warns while all agents are stopped, or approvals from before a restore are unconfirmed.
 func (r *Report) CheckRestore(s Restore) {
+	if s.Stop != nil {
+		since := time.Unix(0, s.Stop.GetTimeNs()).UTC().Format(time.RFC3339)
+		if check := r.check("restore", "restore", Node{}); s.Stop.GetSetBy() == "" {
+			check.warn("have a tenant admin confirm the console's Restore page", "a restore has stopped all agents since %s, and paused invoices, pruning and erasures", since)
+		} else {
+			check.warn("when they can resume, run `creto kill-switch clear --all`", "a kill switch has stopped all agents since %s", since)
+		}
+	}
 	if s.Cutoff == 0 {
 		if s.Err != nil {
 			r.check("restore", "restore", Node{}).notChecked("cannot read the tenant's approvals", s.Err)

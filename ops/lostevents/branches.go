@@ -80,7 +80,7 @@ func (h *history) explain(unlinked []*segment.Manifest) {
 	if len(unlinked) > 0 {
 		h.problem("segments that could not be linked to this backup: %d, with events through %s. "+
 			"They follow a missing or damaged object, or are from another restore or from after a rollback. If they cannot be verified, "+
-			"restore again with the newest recovery file or trust file. Otherwise have senders replay their usage, and void their invoice numbers unless those are listed",
+			"restore again with the newest recovery file or trust file. Otherwise have senders replay their usage",
 			len(unlinked), time.Unix(0, last).UTC().Format(time.RFC3339))
 	}
 }

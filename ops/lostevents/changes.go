@@ -1,6 +1,7 @@
 package lostevents
 
 import (
+	"cmp"
 	"encoding/hex"
 	"errors"
 	"fmt"
@@ -8,14 +9,15 @@ import (
 	"reflect"
 	"slices"
 	"strings"
-	"time"
 
-	"github.com/creto-systems/creto/billing"
+	"github.com/creto-systems/creto/admin/restorereview"
+	"github.com/creto-systems/creto/billing/lost"
 	"github.com/creto-systems/creto/evidence/timeline/fields"
 	"github.com/creto-systems/creto/evidence/timeline/kinds"
 	"github.com/creto-systems/creto/internal/lazy/regexp"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/segment"
+	"github.com/creto-systems/creto/meter"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
 	"github.com/creto-systems/creto/oversight/display"
@@ -28,67 +30,100 @@ const maxChanges = 10_000
 const notInBackup = "nothing for now, because its subject is newer than the backup; " +
 	"repeat it if that is created again"
 
-// Change is a lost event that restricted something, or a later one that lifted that restriction.
-type Change struct {
-	Index  uint64    `json:"index"` // in the lost log
-	Time   time.Time `json:"time"`
-	Kind   string    `json:"kind"`
-	Text   string    `json:"text"`
-	Repeat string    `json:"repeat"` // a command, or else an instruction
+// change is a lost event that restricted something, or a later one that lifted that restriction.
+type change struct {
+	restorereview.Item
+	subject string              // of a setting; only its last change counts
+	stop    *restorereview.Step // what the restore records at once, or nil
+	lift    *restorereview.Step // undoes stop, or nil
 }
 
-// changes collects the Changes of a tenant.
+// changes collects the changes of a tenant.
 type changes struct {
 	view   ledger.View // of the backup
 	cutoff int64
-	names  *Names
-	inFile func(index uint64) bool // see usages.inFile
+	shared uint64 // the size of the log that the backup and the current branch have in common
 
-	list       []Change
+	list       []change
 	counts     map[string]int  // by kind, including those above maxChanges
 	restricted map[string]bool // the subjects of list
 }
 
-func newChanges(view ledger.View, cutoff int64, names *Names) *changes {
+func newChanges(view ledger.View, cutoff int64) *changes {
 	return &changes{
-		view: view, cutoff: cutoff, names: names, inFile: func(uint64) bool { return false },
+		view: view, cutoff: cutoff, shared: view.NextIndex(),
 		counts: make(map[string]int), restricted: make(map[string]bool),
 	}
 }
 
 // add lists an accepted event if its kind has a rule.
-func (c *changes) add(e *segment.Event, encoded []byte) error {
+func (c *changes) add(e *segment.Event) error {
+	if lost.Records(e.Leaf.Kind) {
+		return nil
+	}
+	found, err := c.describe(e)
+	_, byRestore := nhi.LostUsageIndex(e.Leaf.Token)
+	if found != nil && !(byRestore && c.restricted[found.subject]) { // an earlier restore only repeats a stop
+		c.restricted[found.subject] = found.subject != ""
+		c.list = append(c.list, *found)
+	}
+	return err
+}
+
+// addUnconfirmed lists an event that the ledger may have refused. The restore does not repeat it.
+func (c *changes) addUnconfirmed(e *segment.Event) {
+	if found, _ := c.describe(e); found != nil {
+		found.Class = restorereview.Unconfirmed
+		c.list = append(c.list, change{Item: found.Item})
+	}
+}
+
+// describe returns nil for an event that is not listed.
+func (c *changes) describe(e *segment.Event) (*change, error) {
 	kind := e.Leaf.Kind
 	ruleFor := ruleOf(kind)
 	if ruleFor == nil {
 		if kinds.Of(kind).Body == nil {
-			return errors.New("this release does not know the kind")
+			return nil, errors.New("this release does not know the kind")
 		}
-		return nil
+		return nil, nil
 	}
+	encoded, err := bodyOf(e)
 	body := decodeBody(kind, encoded)
-	if body == nil {
-		return errors.New("its body is malformed")
+	if err != nil || body == nil {
+		return nil, errors.New("its body is malformed")
 	}
-	r := ruleFor(&event{Event: e, encoded: encoded, body: body, changes: c})
+	ev := &event{Event: e, encoded: encoded, body: body, changes: c}
+	r := ruleFor(ev)
 	subject, _ := c.render(r.subject, body)
-	if r.lifts && !c.restricted[subject] {
-		return nil
-	}
 	text, known := c.render(r.text, body)
-	if !known && r.onlyKnown {
-		return nil
+	if r.lifts && !c.restricted[subject] || !known && r.onlyKnown {
+		return nil, nil
 	}
 	if c.counts[kind]++; c.counts[kind] > maxChanges {
-		return nil
+		return nil, nil
 	}
-	repeat := notInBackup
+	found := &change{Item: restorereview.Item{Class: restorereview.Change, Time: e.Leaf.Time, Text: text, Advice: notInBackup}, subject: subject}
+	if !r.lifts && isStop(kind) {
+		found.Class = restorereview.Stop
+	}
 	if known {
-		repeat, _ = c.render(r.repeat, body)
+		found.Advice, _ = c.render(r.repeat, body)
+		found.setSteps(ev)
 	}
-	c.restricted[subject] = subject != ""
-	c.list = append(c.list, Change{e.Leaf.Index, time.Unix(0, e.Leaf.Time).UTC(), kind, text, repeat})
-	return nil
+	return found, nil
+}
+
+// final returns the changes in the order of their times, with only the last one of each setting.
+func (c *changes) final() []change {
+	slices.SortStableFunc(c.list, func(a, b change) int { return cmp.Compare(a.Time, b.Time) })
+	last := make(map[string]int64)
+	for _, found := range c.list {
+		last[found.subject] = found.Time
+	}
+	return slices.DeleteFunc(c.list, func(found change) bool {
+		return found.Text == "" || found.subject != "" && found.Time != last[found.subject]
+	})
 }
 
 // decodeBody returns a body's fields by name, or nil.
@@ -141,17 +176,14 @@ func (c *changes) format(value any, format string) (text string, known bool) {
 	identities, size := ledger.RegistryView(c.view), c.view.NextIndex()
 	switch format {
 	case "identity":
-		name, ok := c.names.Identity(id)
-		return Label(name, text), ok
+		_, err := registry.ResolveIdentity(identities, id, size)
+		return text, err == nil
 	case "account":
-		name, ok := c.names.Account(id)
-		return Label(name, text), ok
-	case "invoice":
-		_, _, ok := billing.LookupInvoice(c.view, text)
-		return quote(text), ok
+		_, ok := meter.LookupAccount(c.view, id)
+		return text, ok || id == c.view.Tenant().ID
 	case "index":
 		index, _ := value.(uint64)
-		return text, index < size
+		return text, index < c.shared
 	case "token":
 		token, err := registry.ResolveToken(identities, digest, size)
 		if err != nil {

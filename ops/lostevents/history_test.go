@@ -5,19 +5,24 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/creto-systems/creto/admin/restorereview"
+	"github.com/creto-systems/creto/billing/lost"
 	"github.com/creto-systems/creto/internal/bucket"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/ledgertest"
 	"github.com/creto-systems/creto/ledger/level"
+	"github.com/creto-systems/creto/ledger/restorelog"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter"
 	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/canon"
 	"github.com/creto-systems/creto/nhi/registry"
 	"github.com/creto-systems/creto/ops/archive"
 )
@@ -39,7 +44,7 @@ type world struct {
 
 func newWorld(t *testing.T) *world {
 	w := &world{t: t, dir: t.TempDir()}
-	w.Fixture = ledgertest.NewWith(t, ledgertest.Options{Kinds: meter.New().Kinds(), Level: level.Archive})
+	w.Fixture = ledgertest.NewWith(t, ledgertest.Options{Kinds: slices.Concat(meter.New().Kinds(), lost.Kinds(), restorereview.Kinds()), Level: level.Archive})
 	w.ada, w.bo, w.cy = w.Register("ada", registry.Human), w.Register("bo", registry.Human), w.Register("cy", registry.Human)
 	return w
 }
@@ -78,37 +83,51 @@ func (w *world) suspend(who *ledgertest.Identity) {
 	w.Accepted(w.Submit(w.Event(w.Authority, registry.KindSuspend, &registry.StatusBody{ID: who.ID, Reason: "left"}))...)
 }
 
-// report reads the archive for a backup, which replaces the world's log.
-func (w *world) report(backup []byte, trust *verify.Trust) *Report {
-	w.Load(backup)
-	snap := w.Read()
-	defer snap.Close()
-	return Read(w.t.Context(), Config{Backup: snap, Archive: "file://" + w.dir, Trust: trust})
+// restore replaces the world's log with a restored one, which has recorded what c leads to.
+func (w *world) restore(backup []byte, c Config) (report Tenant) {
+	w.RestoreRecording(backup, nil, nil, func(log *restorelog.Writer, restored *ledger.Snapshot) {
+		c.Log, c.Backup = log, restored
+		if reports := must(Record(w.t.Context(), c)); len(reports) > 0 {
+			report = reports[0]
+		}
+	})
+	return report
 }
 
-// want checks who is listed as suspended, and that the problems have exactly these phrases.
-func (w *world) want(r *Report, suspended []*ledgertest.Identity, problems ...string) {
+// report restores a backup with the archive.
+func (w *world) report(backup []byte, trust *verify.Trust) Tenant {
+	return w.restore(backup, Config{Archive: "file://" + w.dir, Trusts: []*verify.Trust{trust}})
+}
+
+func (w *world) status(who *ledgertest.Identity) registry.Status {
+	snap := w.Read()
+	defer snap.Close()
+	v := must(snap.View(must(snap.Tenant(w.Tenant))))
+	return must(registry.ResolveIdentity(ledger.RegistryView(v), who.ID, v.NextIndex())).Status
+}
+
+// want checks who is listed and suspended, and that the warnings have exactly these phrases.
+func (w *world) want(r Tenant, suspended []*ledgertest.Identity, problems ...string) {
 	w.t.Helper()
-	if len(r.Tenants) != 1 {
-		w.t.Fatalf("got %+v, want one tenant", r)
-	}
-	var got, want []string
-	for _, c := range r.Tenants[0].Changes {
-		got = append(got, c.Repeat)
+	var got, want, warnings []string
+	for _, item := range r.Items {
+		if item.Class == restorereview.Warning {
+			warnings = append(warnings, item.Text)
+		} else {
+			got = append(got, item.Text)
+		}
 	}
 	for _, who := range suspended {
-		want = append(want, "creto identity suspend "+who.ID.String()+" --reason left")
+		if want = append(want, "Suspended "+who.ID.String()); w.status(who) != registry.Suspended {
+			w.t.Errorf("%s is %s after the restore", who.ID, w.status(who))
+		}
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
 		w.t.Errorf("changes (-want +got):\n%s", diff)
 	}
-	text := r.Text()
-	ok := strings.Contains(text, "UNKNOWN") && strings.Count(text, "WARNING") == len(problems)
-	for _, problem := range problems {
-		ok = ok && strings.Contains(text, problem)
-	}
-	if !ok {
-		w.t.Errorf("got\n%s\nwant the warnings %q", text, problems)
+	isMissing := func(problem string) bool { return !strings.Contains(strings.Join(warnings, "\n"), problem) }
+	if len(warnings) != len(problems) || slices.ContainsFunc(problems, isMissing) {
+		w.t.Errorf("got the warnings %q, want %q", warnings, problems)
 	}
 }
 
@@ -126,7 +145,7 @@ func TestReadsAfterTheBackup(t *testing.T) {
 	last, trust := w.Now, w.Trust()
 	r := w.report(backup, trust)
 	w.want(r, people(w.bo, w.cy))
-	if got := r.Tenants[0].Through; time.Unix(0, last).Sub(got).Abs() > time.Second/2 {
+	if got := r.Through; time.Unix(0, last).Sub(got).Abs() > time.Second/2 {
 		t.Errorf("got events through %s, want %s", got, time.Unix(0, last).UTC())
 	}
 
@@ -146,9 +165,9 @@ func TestReadsAfterTheBackup(t *testing.T) {
 	}
 	w.want(w.report(backup, trust), people(w.cy), "permanent.zst is damaged")
 	remove(objects(".manifest")[1])
-	w.want(w.report(backup, trust), nil, "manifest is missing", "could not be linked to this backup: 1")
+	w.want(w.report(backup, trust), people(w.cy), "manifest is missing", "could not be linked to this backup: 1")
 	remove(part)
-	w.want(w.report(backup, trust), nil, "segment 20", "could not be linked to this backup: 1")
+	w.want(w.report(backup, trust), people(w.cy), "segment 20", "could not be linked to this backup: 1")
 	remove(objects("")...)
 	w.want(w.report(backup, trust), nil, "no object of this tenant")
 }
@@ -175,29 +194,97 @@ func TestSeparatesBranches(t *testing.T) {
 	w.want(w.report(second, both), people(w.cy))
 	w.want(w.report(first, oldTrust), people(w.ada), "cannot be verified", "another restore")
 	// The restored cluster's objects extend the first backup too, but begin with that restore.
-	r := w.report(first, both)
-	w.want(r, people(w.ada))
-	if b := r.Tenants[0].Branches; len(b) != 1 || len(b[0].Changes) != 2 {
-		t.Errorf("got the branches %+v, want one with both later suspensions", b)
+	w.want(w.report(first, both), people(w.ada, w.bo, w.cy))
+}
+
+func TestUnreadArchiveIsAWarning(t *testing.T) {
+	w := newWorld(t)
+	backup, trusts := w.Backup(), []*verify.Trust{w.Trust()}
+	other := *w.Trust()
+	other.LedgerID[0]++
+	w.want(w.restore(backup, Config{Archive: "file://" + w.dir}), nil, "this ledger's trust file")
+	w.want(w.restore(backup, Config{Archive: "file://" + w.dir, Trusts: []*verify.Trust{&other}}), nil, "this ledger's trust file")
+	w.want(w.restore(backup, Config{Archive: "bucket", Trusts: trusts}), nil, "cannot be opened")
+	w.want(w.restore(backup, Config{Archive: "file://" + w.dir + "/gone", Trusts: trusts}), nil, "cannot be read")
+}
+
+// snapshot returns the current state, which stays readable after a restore.
+func (w *world) snapshot() []*ledger.Snapshot {
+	snap := w.Read()
+	w.t.Cleanup(func() { snap.Close() })
+	return []*ledger.Snapshot{snap}
+}
+
+func TestLaterLogContinuesTheArchive(t *testing.T) {
+	w := newWorld(t)
+	backup, trust := w.Backup(), w.Trust()
+	w.suspend(w.ada)
+	w.archive()
+	w.suspend(w.bo)
+	w.suspend(w.cy)
+	w.Accepted(w.Submit(w.Event(w.Authority, registry.KindResume, &registry.StatusBody{ID: w.cy.ID, Reason: "back"}))...)
+	later := w.snapshot()
+	w.want(w.restore(backup, Config{Later: later, Archive: "file://" + w.dir, Trusts: []*verify.Trust{trust}}), people(w.ada, w.bo))
+	w.want(w.restore(backup, Config{Later: later}), people(w.ada, w.bo))
+	if got := w.status(w.cy); got != registry.Active {
+		t.Errorf("a person who was resumed again is %s", got)
 	}
 }
 
-func TestUnreadArchiveIsNotEmpty(t *testing.T) {
+func TestLaterRevocationCanBeKeptOrUndone(t *testing.T) {
 	w := newWorld(t)
-	snap := w.Read()
-	defer snap.Close()
-	other := *w.Trust()
-	other.LedgerID[0]++
-	for want, c := range map[string]Config{
-		"no archive was given": {Trust: w.Trust()},
-		"without a trust file": {Archive: "file://" + w.dir},
-		"another ledger":       {Archive: "file://" + w.dir, Trust: &other},
-		"cannot be opened":     {Archive: "bucket", Trust: w.Trust()},
-		"cannot be read":       {Archive: "file://" + w.dir + "/gone", Trust: w.Trust()},
-	} {
-		c.Backup = snap
-		if got := Read(t.Context(), c).Text(); !strings.Contains(got, "UNKNOWN") || !strings.Contains(got, want) {
-			t.Errorf("got %q, want a warning with %q", got, want)
+	backup := w.Backup()
+	w.Accepted(w.Submit(w.Event(w.Authority, registry.KindRevoke, &registry.StatusBody{ID: w.ada.ID, Reason: "left"}))...)
+	later := w.snapshot()
+	for want, keep := range map[registry.Status]bool{registry.Revoked: true, registry.Active: false} {
+		item := w.restore(backup, Config{Later: later}).Items[0]
+		if got := w.status(w.ada); got != registry.Suspended || !item.InForce || item.Class != restorereview.Stop {
+			t.Fatalf("before the review: got %s and %+v, want a suspension that is selected", got, item)
 		}
+		step := item.Undo
+		if keep {
+			step = item.Repeat
+		}
+		w.Accepted(w.Submit(w.Event(w.Authority, step.Kind, rawBody(step.Body)))...)
+		if got := w.status(w.ada); got != want {
+			t.Errorf("after the review: got %s, want %s", got, want)
+		}
+	}
+}
+
+type rawBody []byte
+
+func (b rawBody) Encode() ([]byte, error) { return b, nil }
+
+func TestUnreplayedChangesAreOnlyListed(t *testing.T) {
+	w := newWorld(t)
+	backup := w.Backup()
+	w.suspend(w.ada)
+	command := must(ledger.DecodeCommand(w.Entries[len(w.Entries)-1].Data))
+	items := w.restore(backup, Config{Unreplayed: []*ledger.Command{command}}).Items
+	if len(items) != 1 || items[0].Class != restorereview.Unconfirmed || items[0].Repeat == nil || w.status(w.ada) != registry.Active {
+		t.Errorf("got %+v and the status %s, want one unconfirmed item that is not in force", items, w.status(w.ada))
+	}
+}
+
+func TestRolledBackHistoryIsListed(t *testing.T) {
+	w := newWorld(t)
+	first := w.Backup()
+	w.suspend(w.ada)
+	later := w.snapshot()
+	w.Restore(first)
+	w.Certify()
+	w.want(w.restore(w.Backup(), Config{Later: later}), people(w.ada), "another history")
+}
+
+// Only the commands that the admins' statement counts can be signed in another's name.
+func TestRunningNodeCannotRecord(t *testing.T) {
+	w := newWorld(t)
+	w.RestoreRecording(w.Backup(), nil, nil, func(log *restorelog.Writer, _ *ledger.Snapshot) {
+		must(log.Record(w.Tenant, restorelog.Event{Event: nhi.Event{Kind: restorereview.KindItem, Body: canon.MustMarshal(warning("x"))}}))
+	})
+	late := w.Entries[len(w.Entries)-1].Data
+	if r := must(w.TryApplyRaw(late)).([]ledger.EventResult)[0]; r.State != ledger.Invalid {
+		t.Errorf("got %s, want the command refused before its ID is looked up", r.State)
 	}
 }

@@ -1,6 +1,6 @@
-// Package lostevents reads the events after a backup from the archive, and lists what a restore of
-// that backup undoes: the changes that restricted something, the spend, the usage and the invoices.
-// It never writes.
+// Package lostevents reads the events that a restore undoes, from the later log in the bucket and from
+// the archive. It has package lost record their usage and invoices again, repeats their stops, and
+// lists the other changes for the review.
 package lostevents
 
 import (
@@ -13,121 +13,136 @@ import (
 	"strings"
 	"time"
 
+	"github.com/creto-systems/creto/admin/restorereview"
 	"github.com/creto-systems/creto/internal/bucket"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/keyring"
+	"github.com/creto-systems/creto/ledger/restorelog"
 	"github.com/creto-systems/creto/ledger/segment"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 )
 
-// Config says where the backup and the archive are.
+// Config says what survives of the time after a backup.
 type Config struct {
-	Backup  *ledger.Snapshot
-	Keys    keyring.KEK // decrypts the names in the backup
-	Archive string      // a bucket URL, or empty
-	Trust   *verify.Trust
-	// OtherTrusts are optional, and verify what clusters from earlier restores have archived.
-	OtherTrusts []*verify.Trust
+	Backup *ledger.Snapshot // before the restore
+	Log    *restorelog.Writer
+
+	Later      []*ledger.Snapshot // verified later states, the earliest cluster first
+	Keys       keyring.KEK        // opens their addenda
+	Unreplayed []*ledger.Command  // committed later, with unknown outcomes
+
+	Archive string          // a bucket URL, or empty
+	Trusts  []*verify.Trust // verify the archive; the first is the most likely to
+
+	// Problems say what the caller could not read. Every tenant's review shows them.
+	Problems []string
 }
 
-// Report is what the archive shows about the time after a backup. Its JSON form is stable.
-type Report struct {
-	Cutoff  time.Time `json:"-"`                 // the backup's last commit time
-	Problem string    `json:"problem,omitempty"` // why the archive was not read
-	Tenants []Tenant  `json:"tenants,omitempty"`
-}
-
-// Tenant is one tenant's part of a Report.
+// Tenant is what a restore has listed for a tenant's review. Its JSON form is stable.
 type Tenant struct {
 	Tenant string `json:"tenant"`
 	Events uint64 `json:"events"` // after the backup, and verified
 	// Through is the time of the last of these events. Later ones are unknown.
-	Through  time.Time `json:"through,omitzero"`
-	Changes  []Change  `json:"changes,omitempty"`  // in log order
-	Problems []string  `json:"problems,omitempty"` // why the lists may be incomplete
-
-	// Branches list the further events of clusters that an earlier restore or a rollback has begun.
-	// Their invoices are in Invoices above.
-	Branches []Tenant `json:"branches,omitempty"`
+	Through time.Time            `json:"through,omitzero"`
+	Items   []restorereview.Item `json:"items,omitempty"`
 }
 
-// Histories returns each tenant, followed by its branches.
-func (r *Report) Histories() (all []Tenant) {
-	for _, t := range r.Tenants {
-		all = append(append(all, t), t.Branches...)
-	}
-	return all
-}
-
-// Read returns the report. It cannot fail, because a restore must not depend on the archive: the
-// report says what could not be read.
-func Read(ctx context.Context, c Config) *Report {
-	tenants, err := c.read(ctx)
-	r := &Report{Cutoff: time.Unix(0, c.Backup.Time()).UTC(), Tenants: tenants}
+// Record returns the tenants that have any item. A restore must not depend on the archive, so what
+// cannot be read becomes a warning. An error means that the new log cannot be written.
+func Record(ctx context.Context, c Config) (reports []Tenant, _ error) {
+	store, segments, err := c.openArchive(ctx)
 	if err != nil {
-		r.Problem = err.Error()
-	}
-	return r
-}
-
-func (c *Config) read(ctx context.Context) ([]Tenant, error) {
-	switch {
-	case c.Archive == "":
-		return nil, errors.New("no archive was given")
-	case c.Trust == nil:
-		return nil, errors.New("the archive cannot be verified without a trust file; pass --trust")
-	case c.Trust.LedgerID != c.Backup.LedgerID():
-		return nil, errors.New("the archive cannot be verified with the trust file of another ledger")
-	}
-	store, err := bucket.Open(c.Archive)
-	if err != nil {
-		return nil, fmt.Errorf("the archive cannot be opened: %w", err)
-	}
-	segments, err := listSegments(ctx, store)
-	if err != nil {
-		return nil, fmt.Errorf("the archive cannot be read: %w", err)
+		c.Problems = append(c.Problems, err.Error())
 	}
 	tenants, err := c.Backup.Tenants(ledger.SystemSlot, math.MaxInt)
 	if err != nil {
 		return nil, err
 	}
-	trusts := slices.DeleteFunc(append([]*verify.Trust{c.Trust}, c.OtherTrusts...), func(t *verify.Trust) bool { return t.LedgerID != c.Trust.LedgerID })
-	var reports []Tenant
-	for _, tenant := range tenants {
-		t := Tenant{Tenant: tenant.ID.String()}
-		h := &history{store: store, trusts: trusts, tenant: tenant.ID, names: segments[tenant.ID]}
-		if err := ledger.Guard(func() error { return c.readTenant(ctx, tenant, h, &t) }); err != nil {
-			h.problem("%v", err)
-		}
-		t.Problems = append(t.Problems, h.problems...)
-		reports = append(reports, t)
-		delete(segments, tenant.ID)
+	newer, err := c.laterTenants(segments)
+	if err != nil {
+		return nil, err
 	}
-	for _, id := range slices.SortedFunc(maps.Keys(segments), compareIDs) {
-		problem := "the backup lacks this tenant: it was created later, or is of another ledger"
-		reports = append(reports, Tenant{Tenant: id.String(), Problems: []string{problem}})
+	for _, tenant := range tenants {
+		delete(newer, tenant.ID)
+		if !c.Log.Restores(tenant.ID) {
+			continue
+		}
+		h := history{store: store, trusts: c.Trusts, tenant: tenant.ID, names: segments[tenant.ID], cutoff: c.Backup.Time()}
+		t, err := c.recordTenant(ctx, tenant, h)
+		if err != nil {
+			return nil, fmt.Errorf("tenant %s: %w", tenant.ID, err)
+		}
+		if len(t.Items) > 0 {
+			reports = append(reports, t)
+		}
+	}
+	for _, id := range slices.SortedFunc(maps.Keys(newer), compareIDs) {
+		reports = append(reports, Tenant{Tenant: id.String(), Items: []restorereview.Item{
+			warning("the backup lacks this tenant: it was created later, or is of another ledger"),
+		}})
 	}
 	return reports, nil
 }
 
-// readTenant fills t with the events that it could read, also if it returns an error.
-func (c *Config) readTenant(ctx context.Context, tenant ledger.Tenant, h *history, t *Tenant) error {
+// openArchive returns a nil bucket if there is no archive to read.
+func (c *Config) openArchive(ctx context.Context) (bucket.Bucket, map[nhi.ID][]string, error) {
+	c.Trusts = slices.DeleteFunc(slices.Clone(c.Trusts), func(t *verify.Trust) bool { return t.LedgerID != c.Backup.LedgerID() })
+	switch {
+	case c.Archive == "":
+		return nil, nil, nil
+	case len(c.Trusts) == 0:
+		return nil, nil, errors.New("the archive was not read, because that needs this ledger's trust file")
+	}
+	store, err := bucket.Open(c.Archive)
+	if err != nil {
+		return nil, nil, fmt.Errorf("the archive cannot be opened: %w", err)
+	}
+	segments, err := listSegments(ctx, store)
+	if err != nil {
+		return nil, nil, fmt.Errorf("the archive cannot be read: %w", err)
+	}
+	return store, segments, nil
+}
+
+// laterTenants returns the tenants that the archive or a later state has.
+func (c *Config) laterTenants(segments map[nhi.ID][]string) (map[nhi.ID]bool, error) {
+	ids := make(map[nhi.ID]bool)
+	for id := range segments {
+		ids[id] = true
+	}
+	for _, later := range c.Later {
+		tenants, err := later.Tenants(ledger.SystemSlot, math.MaxInt)
+		if err != nil {
+			return nil, err
+		}
+		for _, t := range tenants {
+			ids[t.ID] = true
+		}
+	}
+	return ids, nil
+}
+
+func (c *Config) recordTenant(ctx context.Context, tenant ledger.Tenant, h history) (t Tenant, _ error) {
 	view, err := c.Backup.View(tenant)
 	if err != nil {
-		return err
+		return t, err
 	}
 	head, err := c.Backup.Head(tenant.Slot)
 	if err != nil {
+		return t, err
+	}
+	h.size, h.root, h.problems = head.Size, head.Root, slices.Clone(c.Problems)
+	r := newTenantReader(c, view, h)
+	err = ledger.Guard(func() error {
+		if err := r.read(ctx); err != nil {
+			return err
+		}
+		t = Tenant{Tenant: tenant.ID.String(), Events: uint64(len(r.listed)), Through: r.through}
+		t.Items, err = writeItems(c.Log, tenant.ID, r.changes.final(), r.notes())
 		return err
-	}
-	h.size, h.root, h.cutoff = head.Size, head.Root, c.Backup.Time()
-	names := NewNames(c.Backup, view, c.Keys)
-	r := &tenantReader{view: view, names: names, start: *h, listed: make(map[int64]bool)}
-	if err = r.follow(ctx, h, t); err == nil {
-		err = r.readBranches(ctx, h, t)
-	}
-	return err
+	})
+	return t, err
 }
 
 func bodyOf(e *segment.Event) ([]byte, error) {

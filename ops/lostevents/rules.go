@@ -21,7 +21,7 @@ import (
 type rule struct {
 	text, repeat string
 	// lifts marks an event that restricts nothing. It is listed only after a change of the same
-	// subject, so that repeating the list in order ends in the state that was lost.
+	// subject, which it replaces. If it has no text, neither is listed.
 	lifts   bool
 	subject string
 	// onlyKnown omits an event about something that is newer than the backup.
@@ -44,13 +44,13 @@ func ifKnown(text, repeat string) func(*event) rule {
 }
 
 // toggle returns the rule of a state that events turn on and off.
-func toggle(subject string, restricts func(*event) bool, on, off rule) func(*event) rule {
-	on.subject, off.subject, off.lifts = subject, subject, true
+func toggle(subject string, restricts func(*event) bool, on rule) func(*event) rule {
+	on.subject = subject
 	return func(e *event) rule {
 		if restricts(e) {
 			return on
 		}
-		return off
+		return rule{subject: subject, lifts: true}
 	}
 }
 
@@ -72,14 +72,9 @@ const (
 
 var (
 	suspension = toggle("status {id}", of(registry.KindSuspend, registry.KindSuspended),
-		say("Suspended {id:identity}", "creto identity suspend {id}"+statusFlags),
-		say("Resumed {id:identity}", "creto identity resume {id}"))
+		say("Suspended {id:identity}", "creto identity suspend {id}"+statusFlags))
 	legalHold = toggle("hold {id}", of(ledger.KindHoldSet),
-		say("Set the legal hold {id}", "creto retention hold[ --reason {reason}]"),
-		say("Released the legal hold {id}", "release the repeated hold with creto retention release"))
-	subscription = toggle("subscription {subscription}", of(meter.SubscriptionPause),
-		say("Paused the subscription {subscription}", "creto subscription pause {subscription}"),
-		say("Resumed the subscription {subscription}", "creto subscription resume {subscription}"))
+		say("Set the legal hold {id}", "creto retention hold[ --reason {reason}]"))
 )
 
 // unlessSetupDid starts the advice about a key that `creto setup --rotate-keys` can have replaced.
@@ -87,13 +82,16 @@ const unlessSetupDid = "nothing for a key of creto.recovery, which setup replace
 
 func revocation(e *event) rule {
 	r := say("Revoked[ the key {key} of] {id:identity}", "creto identity revoke {id}[ --key-id {key}]"+statusFlags)
-	if e.has("key") && e.body["reason"] == "superseded" {
+	switch {
+	case !e.has("key"):
+		r.subject = "status {id}"
+	case e.body["reason"] == "superseded":
 		r.repeat = unlessSetupDid + r.repeat
 	}
 	return r
 }
 
-// ruleOf returns nil for a kind that the checklist omits.
+// ruleOf returns nil for a kind that the review omits.
 func ruleOf(kind string) func(*event) rule {
 	if k := kinds.Of(kind); k.Lost != "" {
 		return func(*event) rule { return rule{text: k.Lost, repeat: k.Repeat, onlyKnown: k.OnlyKnown} }
@@ -113,54 +111,27 @@ var rules = map[string]func(*event) rule{
 	ledger.KindRoleSet: roleRule,
 	ledger.KindHoldSet: legalHold, ledger.KindHoldRelease: legalHold,
 	ledger.KindTenantStrict: toggle("strict", with("strict"),
-		say("Turned strict mode on", "creto tenant set --strict"),
-		say("Turned strict mode off", grantInstead)),
+		say("Turned strict mode on", "creto tenant set --strict")),
 	ledger.KindTenantMemberDefault: toggle("member default", with("enabled"),
-		say("Made member the default role", "creto tenant set --strict"),
-		say("Turned the member default off", grantInstead)),
+		say("Made member the default role", "creto tenant set --strict")),
 	ledger.KindTenantTwoAdmins: toggle("two admins", with("enabled"),
-		say("Turned the rule of two admins on", "creto setup, with two_admins: true"),
-		say("Turned the rule of two admins off", "creto setup, with two_admins: false")),
+		say("Turned the rule of two admins on", "creto setup, with two_admins: true")),
 	ledger.KindTenantDelegate: toggle("delegated", without("delegated"),
-		say("Turned delegated administration off", "creto tenant set --delegated-admin=false"),
-		say("Turned delegated administration on", "creto tenant set --delegated-admin")),
+		say("Turned delegated administration off", "creto tenant set --delegated-admin=false")),
 
 	access.AcceptAgent: toggle("accept {human} {agent}", with("withdraw"),
 		say("{human:identity} withdrew their connections from {agent:identity}",
-			"they repeat it on the console's Connections page"),
-		say("{human:identity} accepted {agent:identity} again", "they repeat it on the console's Connections page")),
+			"they repeat it on the console's Connections page")),
 	access.SCIMUser: toggle("scim {human}", func(e *event) bool { return e.has("delete") || !e.has("active") },
-		say("SCIM deactivated {human:identity}", resend),
-		say("SCIM activated {human:identity}", resend)),
+		say("SCIM deactivated {human:identity}", resend)),
 	access.SCIMGroup: toggle("group {group}", with("delete"),
-		say("SCIM deleted the group {group}[, named {name}]", resend),
-		say("SCIM created the group {group} again", resend)),
+		say("SCIM deleted the group {group}[, named {name}]", resend)),
 	access.SCIMMember: toggle("member {human} {group}", without("member"),
-		say("SCIM removed {human:identity} from the group {group}", resend),
-		say("SCIM added {human:identity} to the group {group}", resend)),
+		say("SCIM removed {human:identity} from the group {group}", resend)),
 
 	meter.Set: quotaRule,
 	meter.CloseAccount: toggle("account {account}", without("reopen"),
-		say("Closed the account {account:account}", "creto account close {account}"),
-		say("Reopened the account {account:account}", "creto account reopen {account}")),
-	meter.MoveAccount: func(e *event) rule {
-		if !e.has("parent") {
-			return say("Moved the account {account:account} to the root", "creto account move {account} --to /")
-		}
-		return say("Moved the account {account:account} to {parent:account}", "creto account move {account} --to {parent}")
-	},
-	meter.Reverse: func(e *event) rule {
-		index, _ := e.body["index"].(uint64)
-		if e.changes.inFile(index) {
-			return rule{lifts: true} // the file keeps it reversed
-		}
-		if index >= e.changes.view.NextIndex() {
-			return say("Reversed the usage of lost event {index}", "subtract it from the lost spend, if it had a cost")
-		}
-		return say("Reversed the usage of event {index}", "creto usage reverse {index} --reason {reason}")
-	},
-
-	meter.SubscriptionPause: subscription, meter.SubscriptionResume: subscription,
+		say("Closed the account {account:account}", "creto account close {account}")),
 
 	oversight.Stop: stopRule,
 	oversight.SetApprover: func(e *event) rule {
@@ -185,7 +156,7 @@ var rules = map[string]func(*event) rule{
 		return ifKnown("{human:identity} used an invitation or linked an account", inviteAgain)(e)
 	},
 	oversight.Join: toggle("", without("different"),
-		say("Joined {human:identity} and {other:identity} as one person", "creto identity join {human} {other}"), rule{}),
+		say("Joined {human:identity} and {other:identity} as one person", "creto identity join {human} {other}")),
 
 	message.Keys: func(e *event) rule {
 		e.body["signer"] = e.Leaf.Agent
@@ -196,13 +167,10 @@ var rules = map[string]func(*event) rule{
 func stopRule(e *event) rule {
 	if e.has("agent") {
 		return toggle("stop {agent}", without("resume"),
-			say("Set the kill switch of {agent:identity}", "creto kill-switch set {agent}"),
-			say("Cleared the kill switch of {agent:identity}", "creto kill-switch clear {agent}"))(e)
+			say("Set the kill switch of {agent:identity}", "creto kill-switch set {agent}"))(e)
 	}
-	// Clearing this switch here would start the agents before the rest of the list is repeated.
 	return toggle("stop all", without("resume"),
-		say("Set the kill switch of all agents", "creto kill-switch set --all"),
-		say("Cleared the kill switch of all agents", "clear it only after the whole checklist"))(e)
+		say("Set the kill switch of all agents", "creto kill-switch set --all"))(e)
 }
 
 func roleRule(e *event) rule {

@@ -6,55 +6,137 @@ import (
 	"slices"
 	"time"
 
+	"github.com/creto-systems/creto/admin/restorereview"
+	"github.com/creto-systems/creto/billing/lost"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/segment"
+	"github.com/creto-systems/creto/ledger/verify"
+	"github.com/creto-systems/creto/nhi"
 )
 
-// tenantReader collects what the branches of one tenant's log have after the backup.
+// tenantReader follows the branches of one tenant's log after the backup.
 type tenantReader struct {
-	view  ledger.View // of the backup
-	names *Names
-	start history // at the backup's head
-	// listed has the commit times of the events that a branch has listed. Two share their first ones.
-	listed map[int64]bool
+	cfg      *Config
+	view     ledger.View // of the backup
+	start    history     // at the backup's head
+	main     history     // the first branch; it has the problems of all
+	later    []*laterLog
+	changes  *changes
+	recorder *lost.Recorder
+
+	// listed has the commit times of the events so far. Two branches share their first ones.
+	listed    map[int64]bool
+	through   time.Time
+	summaries []lost.Summary
+	failed    error // of the new log
 }
 
-// collector takes an accepted event and its body.
-type collector func(*segment.Event, []byte) error
+func newTenantReader(c *Config, view ledger.View, h history) *tenantReader {
+	return &tenantReader{
+		cfg: c, view: view, start: h, main: h, listed: make(map[int64]bool),
+		changes: newChanges(view, h.cutoff), recorder: lost.NewRecorder(c.Log, view),
+	}
+}
 
-func (h *history) collect(e *segment.Event, collectors ...collector) {
-	if !e.Leaf.Outcome.Code.Accepted() {
+// read follows the archive and the later log that continues it, and then the other branches of each.
+func (r *tenantReader) read(ctx context.Context) (err error) {
+	if r.later, err = r.cfg.laterLogs(r.main.tenant); err != nil {
+		return err
+	}
+	if r.main.store != nil {
+		r.noteProblem(r.main.follow(ctx, r.add))
+	}
+	others := slices.Clone(r.later)
+	if i := slices.IndexFunc(others, func(l *laterLog) bool { return l.extends(r.main.size, r.main.root) }); i >= 0 {
+		r.follow(others[i], r.main.size, r.add)
+		others = slices.Delete(others, i, i+1)
+	}
+	r.finishBranch()
+	for _, l := range others {
+		r.readOther(l)
+	}
+	if r.main.store != nil {
+		r.noteProblem(r.readBranches(ctx))
+	}
+	for _, c := range r.cfg.Unreplayed {
+		if c.Tenant == r.main.tenant {
+			r.readUnreplayed(c)
+		}
+	}
+	return r.failed
+}
+
+func (r *tenantReader) noteProblem(err error) {
+	if err != nil {
+		r.main.problem("%v", err)
+	}
+}
+
+// add takes the next event of a branch.
+func (r *tenantReader) add(e *segment.Event) { r.addTo(r.recorder.Add, e) }
+
+// addUnlinked takes an event of a log that has left the backup's before its head, or has a gap.
+func (r *tenantReader) addUnlinked(e *segment.Event) { r.addTo(r.recorder.AddUnlinked, e) }
+
+func (r *tenantReader) addTo(record func(*segment.Event, []nhi.Addendum) error, e *segment.Event) {
+	if r.failed != nil {
 		return
 	}
-	body, err := bodyOf(e)
-	if err == nil {
-		for _, add := range collectors {
-			err = errors.Join(err, add(e, body))
-		}
+	if r.failed = record(e, r.addendaOf(e)); r.listed[e.Leaf.Time] {
+		return
 	}
-	if err != nil {
-		h.problem("cannot read event %d (%s): %v", e.Leaf.Index, e.Leaf.Kind, err)
+	r.listed[e.Leaf.Time] = true
+	if at := time.Unix(0, e.Leaf.Time).UTC(); at.After(r.through) {
+		r.through = at
+	}
+	if e.Leaf.Outcome.Code.Accepted() {
+		if err := r.changes.add(e); err != nil {
+			r.main.problem("cannot read event %d (%s): %v", e.Leaf.Index, e.Leaf.Kind, err)
+		}
 	}
 }
 
-// follow fills t with the events of one branch, also if it returns an error.
-func (r *tenantReader) follow(ctx context.Context, h *history, t *Tenant) error {
-	changes := newChanges(r.view, h.cutoff, r.names)
-	err := h.follow(ctx, func(e *segment.Event) {
-		if r.listed[e.Leaf.Time] {
-			return
+func (r *tenantReader) addendaOf(e *segment.Event) []nhi.Addendum {
+	if len(e.Leaf.Addenda) == 0 || !lost.Records(e.Leaf.Kind) {
+		return nil
+	}
+	for _, l := range r.later {
+		if addenda := l.addendaOf(e); addenda != nil {
+			return addenda
 		}
-		r.listed[e.Leaf.Time] = true
-		t.Events, t.Through = t.Events+1, time.Unix(0, e.Leaf.Time).UTC()
-		h.collect(e, changes.add)
-	})
-	t.Changes, t.Problems = changes.list, changes.omitted()
-	return err
+	}
+	return nil
 }
 
-// readBranches reads the segments that h has left out.
-func (r *tenantReader) readBranches(ctx context.Context, h *history, t *Tenant) error {
-	strays, err := h.strays(ctx)
+func (r *tenantReader) follow(l *laterLog, from uint64, add func(*segment.Event)) {
+	missing, _ := l.each(from, func(e *segment.Event) error { add(e); return r.failed })
+	if missing > 0 {
+		r.main.problem("%d later events were pruned, or are only in the archive", missing)
+	}
+}
+
+func (r *tenantReader) finishBranch() {
+	summary, err := r.recorder.Finish(len(r.main.problems) == 0)
+	r.summaries, r.failed = append(r.summaries, summary), errors.Join(r.failed, err)
+}
+
+// readOther reads a later log that the first branch does not lead to.
+func (r *tenantReader) readOther(l *laterLog) {
+	if l.extends(r.start.size, r.start.root) {
+		r.follow(l, r.start.size, r.add)
+	} else if fork := l.fork(r.cfg.Backup, r.view.Tenant().Slot, r.start.size); fork < l.size {
+		r.main.problem("the bucket has another history from event %d on, as after a rollback; its changes and invoices are listed, "+
+			"but its senders must replay their usage", fork)
+		r.changes.shared = fork
+		r.follow(l, fork, r.addUnlinked)
+		r.changes.shared = r.start.size
+	}
+	r.finishBranch()
+}
+
+// readBranches reads the segments that the first branch has left out.
+func (r *tenantReader) readBranches(ctx context.Context) error {
+	strays, err := r.main.strays(ctx)
 	if err != nil {
 		return err
 	}
@@ -66,21 +148,49 @@ func (r *tenantReader) readBranches(ctx context.Context, h *history, t *Tenant) 
 		if branch == nil {
 			continue
 		}
-		b := Tenant{Tenant: t.Tenant}
-		if err := r.follow(ctx, branch, &b); err != nil {
+		err = branch.follow(ctx, r.add)
+		if r.finishBranch(); err != nil {
 			return err
 		}
-		b.Problems = append(b.Problems, branch.problems...)
-		if b.Events > 0 {
-			t.Branches = append(t.Branches, b)
+		for _, problem := range branch.problems {
+			r.main.problem("%s", problem)
 		}
 		strays = slices.DeleteFunc(strays, func(m *segment.Manifest) bool { return m.To <= branch.size && slices.Contains(branch.names, m.Name) })
 	}
-	h.explain(strays)
+	r.main.explain(strays)
+	defer r.finishBranch()
+	r.changes.shared = 0 // their indexes can be of another history
 	for _, m := range strays {
-		if err := h.visitStray(ctx, m, func(e *segment.Event) { h.collect(e) }); err != nil {
+		if err := r.main.visitStray(ctx, m, r.addUnlinked); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// readUnreplayed lists the changes that a command has asked for.
+func (r *tenantReader) readUnreplayed(c *ledger.Command) {
+	for _, raw := range c.Envelopes {
+		envelope, err := nhi.DecodeEnvelope(raw)
+		if err != nil { // the ledger has refused it
+			continue
+		}
+		for _, payload := range envelope.Payloads {
+			if ev, err := nhi.DecodeEvent(payload); err == nil {
+				leaf := &verify.Leaf{Time: c.Time, Kind: ev.Kind, Agent: ev.Agent, Account: ev.Account, Addenda: ev.Addenda}
+				r.changes.addUnconfirmed(&segment.Event{Leaf: leaf, Payload: payload})
+			}
+		}
+	}
+}
+
+// notes returns what was recorded again, and the warnings.
+func (r *tenantReader) notes() (items []restorereview.Item) {
+	for i := range r.summaries {
+		items = append(items, describeSummary(&r.summaries[i])...)
+	}
+	for _, problem := range slices.Concat(r.main.problems, r.changes.omitted()) {
+		items = append(items, warning(problem))
+	}
+	return items
 }

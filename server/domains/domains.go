@@ -14,6 +14,7 @@ import (
 	"github.com/creto-systems/creto/admin/erasure"
 	"github.com/creto-systems/creto/billing"
 	"github.com/creto-systems/creto/billing/cost"
+	"github.com/creto-systems/creto/admin/restorereview"
 	"github.com/creto-systems/creto/billing/lost"
 	"github.com/creto-systems/creto/billing/priced"
 	"github.com/creto-systems/creto/billing/stripe"
@@ -125,6 +126,7 @@ func (d *Domains) Kinds() []ledger.Kind {
 		d.Outbox.Wrap(changeRequests),
 		sandboxtoken.Kinds(d.Sandbox),
 		lost.Kinds(),
+		restorereview.Kinds(),
 	)
 }
 

@@ -3,7 +3,6 @@ package offline
 import (
 	"bufio"
 	"bytes"
-	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -54,15 +53,12 @@ type RestoreConfig struct {
 	TTL         time.Duration
 	Raft        datadir.RaftConfig
 	NodeConfig  string // YAML file with settings for every node.yaml; optional
-	StopAgents  bool   // the restore sets every tenant's kill switch
 
-	// Archive is the URL of the old cluster's archive, from which the checklist lists the events
-	// after the backup. It is only read. It defaults to the archive in NodeConfig.
-	Archive string
-	// Trust verifies the archive's objects. Without it, the archive is not read.
-	Trust *verify.Trust
-	// OtherTrusts verify the objects that clusters from earlier restores have written. Optional.
-	OtherTrusts []*verify.Trust
+	// Backups and Archive are the old cluster's URLs, from which the restore reads the later events.
+	// They default to those in NodeConfig.
+	Backups, Archive string
+	// Trusts verify those events. The first is the backup's, and the others are of earlier restores.
+	Trusts []*verify.Trust
 
 	Random io.Reader // default crypto/rand
 	Now    time.Time // default now
@@ -83,21 +79,22 @@ type RestoreResult struct {
 	KEKs      []backup.KEKUse
 	// Rotate is the key-encryption key to which the new cluster must be rotated after its start, since it does not hold the one that
 	// was current; zero if it does.
-	Rotate    keyring.ID
-	Checklist *Checklist
+	Rotate keyring.ID
+	Cutoff time.Time           // the backup's last commit time
+	Lost   []lostevents.Tenant // what each tenant's review lists
 }
 
 // PrepareRestore makes the directories of a new cluster that has a backup's state: new nodes, a new certificate authority, a new log key.
 // None of it starts before FinishRestore, which needs the admins' word on the statement: the new cluster goes on from the backup's head
 // as a new epoch of the ledger, and the old one can never sign as it. Whether the backup is to be believed, `creto verify` says before.
-func PrepareRestore(c RestoreConfig) (*RestoreResult, error) {
+func PrepareRestore(ctx context.Context, c RestoreConfig) (*RestoreResult, error) {
 	if c.Random == nil {
 		c.Random = rand.Reader
 	}
 	if c.Now.IsZero() {
 		c.Now = time.Now()
 	}
-	r, err := c.prepare()
+	r, err := c.prepare(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("prepare restore: %w", err)
 	}
@@ -125,7 +122,7 @@ func (c *RestoreConfig) peek() (raw []byte, err error) {
 	return raw, nil
 }
 
-func (c *RestoreConfig) prepare() (_ *RestoreResult, err error) {
+func (c *RestoreConfig) prepare(ctx context.Context) (_ *RestoreResult, err error) {
 	raw, err := c.peek()
 	if err != nil {
 		return nil, err
@@ -148,11 +145,11 @@ func (c *RestoreConfig) prepare() (_ *RestoreResult, err error) {
 			err = errors.Join(err, datadir.ClearDir(c.Dir))
 		}
 	}()
-	return c.write(made, keys)
+	return c.write(ctx, made, keys)
 }
 
 // write gives the new nodes the backup's state, and makes the statement that their admins are to sign.
-func (c *RestoreConfig) write(made *datadir.Again, keys *restoreKeys) (*RestoreResult, error) {
+func (c *RestoreConfig) write(ctx context.Context, made *datadir.Again, keys *restoreKeys) (*RestoreResult, error) {
 	r := &RestoreResult{CADir: made.CADir, NodeDirs: made.NodeDirs, AdminSVID: made.AdminSVID, File: filepath.Join(c.Dir, StatementFile)}
 	for i, dir := range made.NodeDirs {
 		r.NodeIDs = append(r.NodeIDs, made.Nodes[i].ID)
@@ -167,33 +164,34 @@ func (c *RestoreConfig) write(made *datadir.Again, keys *restoreKeys) (*RestoreR
 	if err := c.checkRestored(r, made, keys); err != nil {
 		return nil, err
 	}
-	if err := r.Checklist.save(c.Dir, c.StopAgents); err != nil {
+	var err error
+	if r.Statement, err = c.statement(r.Backup, made); err != nil {
 		return nil, err
 	}
-	return r, c.state(r, made)
+	if err := c.recordLost(ctx, r, keys); err != nil {
+		return nil, err
+	}
+	text, err := r.Statement.Encode()
+	if err != nil {
+		return nil, err
+	}
+	return r, datadir.CreateFile(r.File, text, 0o600)
 }
 
-// state writes the statement.
-func (c *RestoreConfig) state(r *RestoreResult, made *datadir.Again) error {
-	b := r.Backup
+// statement returns the statement without its recorded commands. Every restore stops all agents, and
+// finalizes to the highest level, because no earlier release has run on the new nodes.
+func (c *RestoreConfig) statement(b *backup.Backup, made *datadir.Again) (*ledger.Continuation, error) {
 	s := &ledger.Continuation{
 		V: 1, How: ledger.Restored, LedgerID: b.LedgerID, Node: b.Node, Last: b.Index, Term: b.Term, Applied: b.Index, StateHash: b.StateHash,
 		Epoch: b.Epoch, SpineRoot: b.SpineRoot, LogKey: made.LogKey.String(), Created: c.Now.UnixNano(), Nodes: slices.Clone(made.Nodes),
-		StopAgents: c.StopAgents,
+		StopAgents: true, Level: level.Supported,
 	}
 	slices.SortFunc(s.Nodes, func(a, b ledger.GenesisNode) int { return bytes.Compare(a.ID[:], b.ID[:]) })
 	for _, n := range s.Nodes {
 		s.Voters = append(s.Voters, n.ID)
 	}
-	if _, err := io.ReadFull(c.Random, s.Nonce[:]); err != nil {
-		return err
-	}
-	text, err := s.Encode()
-	if err != nil {
-		return err
-	}
-	r.Statement = s
-	return datadir.CreateFile(r.File, text, 0o600)
+	_, err := io.ReadFull(c.Random, s.Nonce[:])
+	return s, err
 }
 
 // restoreInto makes the state store of node k.
@@ -255,13 +253,7 @@ func (c *RestoreConfig) checkRestored(r *RestoreResult, made *datadir.Again, key
 		return err
 	}
 	defer func() { err = errors.Join(err, snap.Close()) }()
-	if c.StopAgents && snap.Active() < level.Resilience {
-		return fmt.Errorf("--stop-agents requires feature level %d, but the backup is at level %d; omit it, and run `creto kill-switch set --all` "+
-			"in each tenant before agents reconnect", level.Resilience, snap.Active())
-	}
-	if r.Checklist, err = readChecklist(snap, keys.ring); err != nil {
-		return err
-	}
+	r.Cutoff = time.Unix(0, snap.Time()).UTC()
 	least, err := snap.MinSuite(registry.ClassKey)
 	if err != nil {
 		return err
@@ -275,9 +267,6 @@ func (c *RestoreConfig) checkRestored(r *RestoreResult, made *datadir.Again, key
 	if r.KEKs, err = backup.CheckKeyring(snap, keys.ring); err != nil && !c.PartialKeys {
 		return &KEKError{Held: keys.ring.Held(), Err: err}
 	}
-	r.Checklist.Lost = lostevents.Read(context.Background(), lostevents.Config{
-		Backup: snap, Keys: keys.ring, Archive: cmp.Or(c.Archive, cfg.Archive), Trust: c.Trust, OtherTrusts: c.OtherTrusts,
-	})
 	st, rotated, err := snap.KEKStatus()
 	if held := keys.ring.Held(); rotated && !slices.Contains(held, st.KEK) {
 		r.Rotate = held[0]
@@ -304,6 +293,10 @@ func FinishRestore(dir string, signed *ledger.SignedContinuation) error {
 	if err != nil {
 		return fmt.Errorf("finish restore: %w", err)
 	}
+	recorded, err := readRecorded(dir, c.Recorded)
+	if err != nil {
+		return fmt.Errorf("finish restore: %w", err)
+	}
 	done := 0
 	var missing []string
 	for i := 1; i <= len(c.Nodes); i++ {
@@ -313,7 +306,7 @@ func FinishRestore(dir string, signed *ledger.SignedContinuation) error {
 			missing = append(missing, name)
 			continue
 		}
-		err := beginRestored(node, raw)
+		err := beginRestored(node, raw, recorded)
 		if err != nil && !errors.Is(err, consensus.ErrHasState) { // an earlier call came as far
 			return fmt.Errorf("finish restore: node %d: %w", i, err)
 		}
@@ -326,10 +319,10 @@ func FinishRestore(dir string, signed *ledger.SignedContinuation) error {
 		return fmt.Errorf("finish restore: %w: %s; the other %d can start; move any unfinished node directory back and run the command again",
 			ErrNodeMissing, strings.Join(missing, ", "), done)
 	}
-	return nil
+	return os.RemoveAll(filepath.Join(dir, recordedFile)) // it has record keys, which an erasure could not reach
 }
 
-func beginRestored(dir string, raw []byte) (err error) {
+func beginRestored(dir string, raw []byte, recorded [][]byte) (err error) {
 	cfg, err := datadir.LoadConfig(filepath.Join(dir, datadir.ConfigFile))
 	if err != nil {
 		return err
@@ -361,5 +354,5 @@ func beginRestored(dir string, raw []byte) (err error) {
 	for i := range c.Nodes {
 		servers = append(servers, consensus.Server{ID: c.Nodes[i].ID.String(), Addr: c.Nodes[i].Address, Voter: true})
 	}
-	return log.Continue(0, servers, data)
+	return log.Continue(0, servers, append([][]byte{data}, recorded...)...)
 }

@@ -36,8 +36,6 @@ type Data struct {
 	Voters    []string             `json:"voters,omitempty"`  // gRPC addresses, if they are no longer the founders'
 	// Restored is set by a restore, but not by one of release 0.5.
 	Restored bool `json:"restored,omitempty"`
-	// RestoredAfterRelease8 is set by a restore whose nodes have run no release that serves every feature level.
-	RestoredAfterRelease8 bool `json:"restored_after_release_8,omitempty"`
 	// NewDefaults is set if the cluster was created after release 0.5, and so has accepted TLS 1.2 by default.
 	NewDefaults bool `json:"new_defaults,omitempty"`
 	// OutageGrace is set if the cluster was created after release 0.6, and so has let logins outlast an outage by default.

@@ -39,6 +39,23 @@ func lastRestore(ctx context.Context, admin *creto.Client) (id string, _ error) 
 	return cmp.Or(id, neverRestored), nil
 }
 
+// pendingReview returns the URL of the console's Restore page while a restore has all agents stopped.
+func (t *session) pendingReview(ctx context.Context, restore string) (url string, _ error) {
+	if restore == neverRestored {
+		return "", nil
+	}
+	controls, err := cretov1.NewApprovalServiceClient(t.conn).GetControls(ctx, &cretov1.GetControlsRequest{Tenant: t.id[:]})
+	if err != nil {
+		return "", fmt.Errorf("read the kill switches: %w", err)
+	}
+	for _, stop := range controls.GetKillSwitches() {
+		if stop.GetAgent() == "" && stop.GetSetBy() == "" {
+			return fmt.Sprintf("%s/console/t/%s/restore", t.File.URL, t.id), nil
+		}
+	}
+	return "", nil
+}
+
 // followsRestore reports whether this is the first run after a restore. Release 0.5 recorded no
 // restores, so one of its time may be long past, with changes from the console that must stay.
 func (t *merger) followsRestore(last string) bool {

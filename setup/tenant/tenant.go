@@ -82,6 +82,8 @@ type Plan struct {
 	Restore string
 	// RequestMade means that two admins have made changes which an earlier run requested.
 	RequestMade bool
+	// Review is the URL of the page on which a restore waits for an admin, or "".
+	Review string
 
 	session   *session
 	merger    *merger
@@ -141,6 +143,9 @@ func (p *Plan) read(ctx context.Context, restore string) error {
 		p.RequestMade = p.requester.madeChanges
 		if p.merger.restored = p.merger.followsRestore(p.Restore); p.merger.restored {
 			t.printf("The cluster was restored or recovered, and can have lost changes, so the values in %s win.", t.File.Path)
+		}
+		if p.Review, err = t.pendingReview(ctx, restore); err != nil {
+			return err
 		}
 		texts, err := p.planItems(ctx)
 		p.Changes = identify(texts...)

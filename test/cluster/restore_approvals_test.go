@@ -16,7 +16,6 @@ import (
 	"github.com/creto-systems/creto/nhi/registry"
 	"github.com/creto-systems/creto/oversight/kind"
 	creto "github.com/creto-systems/creto/sdk/go"
-	"github.com/creto-systems/creto/server/offline"
 	"github.com/creto-systems/creto/test/lane"
 )
 
@@ -90,14 +89,10 @@ func TestRestoreDoesNotRepeatAPayment(t *testing.T) {
 	h.ok(h.Kill(0))
 
 	kek := filepath.Join(h.Nodes[0].Dir, "keys", "kek")
-	restored, tenant, err := h.Restore(ctx, Options{Bin: bin, Dir: dir, Nodes: 1}, backup, keyring, kek, tenant, "--stop-agents")
+	restored, tenant, err := h.Restore(ctx, Options{Bin: bin, Dir: dir, Nodes: 1}, backup, keyring, kek, tenant)
 	h.ok(err)
 	t.Cleanup(restored.Close)
 	connect()
-	checklist, err := os.ReadFile(filepath.Join(dir, "restored", offline.ChecklistFile))
-	h.ok(err)
-	wantText(t, string(checklist), "Tenant "+tenant.ID.String(), "Agents are stopped", "used 0 of 1", "spent 0.12 USD of 0.50 USD",
-		fmt.Sprintf(`request %d: approved, pay "invoice:1"`, paid.Request), fmt.Sprintf("request %d: pending", denied.Request))
 
 	token := filepath.Join(dir, "token")
 	h.ok(os.WriteFile(token, []byte(tenant.Token), 0o600))

@@ -12,7 +12,6 @@ import (
 	"github.com/creto-systems/creto/nhi/registry"
 	"github.com/creto-systems/creto/oversight/kind"
 	creto "github.com/creto-systems/creto/sdk/go"
-	"github.com/creto-systems/creto/server/offline"
 	"github.com/creto-systems/creto/test/lane"
 )
 
@@ -67,17 +66,11 @@ func TestRestoreKeepsErasuresAndTotals(t *testing.T) {
 
 	_, err = h.CLI(ctx, "restore", "prepare", backup, "--dir", filepath.Join(dir, "keyless"), "--node", "127.0.0.1", "--plain-http")
 	h.ok(err)
-	checklist := func(name string) string {
-		text, err := os.ReadFile(filepath.Join(dir, name, offline.ChecklistFile))
-		h.ok(err)
-		return string(text)
-	}
-	wantText(t, checklist("keyless"), "running total paid: starts at zero")
 
 	restored, tenant, err := h.Restore(ctx, Options{Bin: bin, Dir: dir, Nodes: 1}, backup, keyring, filepath.Join(h.Nodes[0].Dir, "keys", "kek"), tenant)
 	h.ok(err)
 	t.Cleanup(restored.Close)
-	wantText(t, checklist("restored"), "running total paid: lacks the actions after the backup", "creto erase request ID")
+	h.ok(tenant.Resume(ctx))
 	token := filepath.Join(dir, "token")
 	h.ok(os.WriteFile(token, []byte(tenant.Token), 0o600))
 	for note, id := range requests {

@@ -73,6 +73,7 @@ func TestAgentRoleLearnsOfALostRequest(t *testing.T) {
 	restored, tenant, err := h.Restore(ctx, Options{Bin: bin, Dir: dir, Nodes: 1}, backup, keyring, kek, tenant)
 	h.ok(err)
 	t.Cleanup(restored.Close)
+	h.ok(tenant.Resume(ctx))
 	client, approvals := connect(restored, own)
 	oversight := cretov1.NewOversightServiceClient(client)
 	for name, call := range map[string]func(context.Context, uint64) error{

@@ -116,7 +116,7 @@ func TestRestoreStopsAgentsAndAsksAgain(t *testing.T) {
 			return nil
 		}))
 	}
-	c, _, err := h.Restore(ctx, Options{Bin: bin, Dir: dir, Nodes: 1}, "b", "k", filepath.Join(h.Nodes[0].Dir, "keys", "kek"), other, "--stop-agents")
+	c, _, err := h.Restore(ctx, Options{Bin: bin, Dir: dir, Nodes: 1}, "b", "k", filepath.Join(h.Nodes[0].Dir, "keys", "kek"), other)
 	h.ok(err)
 	t.Cleanup(c.Close)
 	wantStoppedAndAsked(1)

@@ -99,6 +99,7 @@ func TestRaft33(t *testing.T) {
 	h.ok(err)
 	t.Cleanup(c.Close)
 	t.Logf("restored and writing %v after the backup was given", time.Since(began).Round(time.Millisecond))
+	h.ok(restored.Resume(t.Context()))
 	n := &harness{Cluster: c, t: t, tenants: []*Tenant{restored}}
 	again, err := restored.Register(t.Context(), registry.Human)
 	h.ok(err)

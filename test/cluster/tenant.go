@@ -128,6 +128,12 @@ func (t *Tenant) Do(ctx context.Context, kind string, body encoder) error {
 	return do(ctx, t.Authority.Agent, kind, body)
 }
 
+// Resume lets the tenant's agents go on after a restore or a recovery.
+func (t *Tenant) Resume(ctx context.Context) error {
+	_, err := t.Authority.Agent.SetKillSwitch(ctx, nhi.ID{}, false, "")
+	return err
+}
+
 // Register makes and registers an identity.
 func (t *Tenant) Register(ctx context.Context, typ registry.Type) (*Party, error) {
 	p, err := newParty()

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io/fs"
 	"net/http"
-	"net/url"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -17,7 +16,6 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/creto-systems/creto/test/fakes/provider"
 	"github.com/creto-systems/creto/test/internal/expect"
 	"github.com/creto-systems/creto/test/lane"
 )
@@ -70,7 +68,7 @@ func hashFiles(t *testing.T, dirs ...string) map[string]string {
 
 // everyHostIsLost: the backup store fails, and the company carries on: the operator tightens the
 // set-up file, Ada works, and somebody leaves. Then the data center burns. The company comes back from
-// the last backup, with the file's values, and the checklist has what the backup lacks.
+// the last backup, with the file's values, and the archive has what the backup lacks.
 func everyHostIsLost(t *testing.T, c *company) {
 	o, ada, leaver := c.operator, c.people["ada"], c.people["research-1"]
 	ada.login(t)
@@ -105,48 +103,40 @@ func everyHostIsLost(t *testing.T, c *company) {
 
 	// The operator's stored recovery file is from the first day, before a host was replaced.
 	o.write(t, "creto.recovery", o.storedRecovery)
-	expect.NoError(t, os.RemoveAll(o.path("cluster")))
 	hosts := []*host{c.nextHost(), c.nextHost(), c.nextHost()}
 	for i, h := range hosts {
 		o.edit(t, c.hosts[i].addr, h.addr)
 	}
-	wantText(t, o.creto(t, "setup", "creto.yaml", "--restore", "newest", "--yes"), "Restored ")
+	wantText(t, o.creto(t, "setup", "creto.yaml", "--restore", "newest", "--yes"), "Restored ", "Moved the old cluster's files", "Recorded again. Usage events: 3")
 	o.cheapenRecoveryFile(t)
 	c.startHosts(t, hosts...)
 	wantText(t, o.creto(t, "setup", "creto.yaml", "--yes"),
-		"research:cost_usd/month: 1000.00 USD", "set the supervision of research: enforce", "remove the tenant-admin role of contractor", "Wrote the backup")
+		"research:cost_usd/month: 1000.00 USD", "set the supervision of research: enforce", "remove the tenant-admin role of contractor", "Wrote the backup",
+		"a tenant admin has confirmed "+c.console("/restore"))
 	o.cheapenRecoveryFile(t)
 	o.exportKeys(t)
 	c.evidence.start(t, c, c.evidence.auditor)
 
-	// The operator's CLI has seen the lost history, and accepts the signed restore.
-	o.authority.creto(t, "inference", "calls")
-
-	var lostCost int64
-	for id, call := range c.bills() {
+	for id := range c.bills() {
 		if _, kept := inBackup[id]; !kept {
-			c.lostCalls, lostCost = append(c.lostCalls, id), lostCost+call.Cost
+			c.lostCalls = append(c.lostCalls, id)
 		}
 	}
-	checklist := readFile(t, o.path("cluster/checklist.txt"))
-	wantText(t, checklist, "SCIM deactivated "+address(leaver.name))
-	if strings.Contains(checklist, "read token") {
-		t.Fatalf("want none of setup's own tokens in:\n%s", checklist)
-	}
-	if got := billionths(t, find(t, checklist, `account ada-agent \(\w+\): ([\d.]+) USD, model calls: 3`)); got != lostCost {
-		t.Fatalf("want %s USD of lost spend in:\n%s", provider.Dollars(lostCost), checklist)
-	}
 
-	// Agents stay stopped until the lost changes are repeated.
+	// Agents stay stopped until the review, and the leaver also after it.
 	for _, h := range hosts {
 		h.awaitGateway(t, c)
 	}
-	if r := c.modelsAt(hosts[0], leaver.token).claude(t, "Hello."); r.status == http.StatusOK {
+	if r := c.modelsAt(hosts[0], ada.token).claude(t, "Hello."); r.status == http.StatusOK {
 		t.Fatalf("want the agents stopped, got %s", r)
 	}
-	c.directory.deactivate(t, leaver)
-	c.admin.signIn(t)
-	c.admin.browser.Confirm(t, c.console("/controls/kill-switch"), url.Values{"all": {""}, "clear": {""}})
+	wantText(t, o.authority.try(t, "doctor", "--tenant-only").stdout, "a restore has stopped all agents")
+	wantText(t, o.authority.try(t, "kill-switch", "clear", "--all").stderr, "Restore page")
+	review := c.reviewRestore(t, nil)
+	wantText(t, review, "Suspended "+address(leaver.name), "Already stopped", "Usage events: 3")
+	if strings.Contains(review, "read token") {
+		t.Fatalf("want none of setup's own tokens in:\n%s", review)
+	}
 	c.modelsAt(hosts[0], leaver.token).claude(t, "Hello.").want(t, http.StatusUnauthorized)
 	c.modelsAt(hosts[1], ada.token).claude(t, "Hello.").wantAnswer(t)
 	eve, mia := c.people["eve"], c.people["mia"]
@@ -156,7 +146,7 @@ func everyHostIsLost(t *testing.T, c *company) {
 }
 
 // TestLostBilling: a customer's usage, a customer's model calls, refunds under a quota and an invoice
-// come after the last backup. After the restore, the admin's login brings the bills and the quota back.
+// come after the last backup. The restore brings the bills and the quota back.
 func TestLostBilling(t *testing.T) {
 	lane.E2E(t)
 	c := startWithDeputy(t)
@@ -225,28 +215,10 @@ func TestLostBilling(t *testing.T) {
 	checkBills(t, c.company, fault{})
 	tokens, models := modelTokens(), find(t, draft("Hooli", "models"), `(?m)^total +(\S+)$`)
 	wantText(t, issue("first.json"), "INV-000001")
-	o.authority.creto(t, "ledger", "archive")
 
-	wantText(t, c.restore(t, backup), "void the numbers of the lost invoices and credit notes: 1", "creto usage restore")
-	checklist := readFile(t, o.path("cluster/checklist.txt"))
-	find(t, checklist, `customer Initech \(\w+\): 4 pages, events: 4`)
-	find(t, checklist, `customer Hooli \(\w+\): \d+ llm_tokens_output, events: 3`)
-	find(t, checklist, `customer Hooli \(\w+\): 3 refunds, events: 3`)
-	if strings.Contains(checklist, "NOT in the file") {
-		t.Errorf("want all usage in the file:\n%s", checklist)
-	}
-	wantText(t, checklist, "settled reservations whose price is not in these sums: 3")
-	wantRefundsLeft("95")
-	find(t, checklist, `invoice INV-000001 of \S+: 32.00 USD, issued, for customer Initech`)
-	find(t, draft("Initech", "scans"), `(?s)\ntotal +16\.00\n.*is unknown`)
-
-	name := find(t, checklist, `creto usage restore (\S+)`)
-	c.admin.write(t, name, readFile(t, o.path("cluster/"+name)))
-	scan(`"accepted"`, "5") // while the restore's kill switch is still set
-	refunder.post(t, "/reservations", object{"idempotency_key": "second", "meter": "refunds", "amount": "5"}).want(t, http.StatusForbidden, "the same idempotency key")
-	refunder.post(t, "/reservations", object{"idempotency_key": "first", "meter": "refunds", "amount": "5"}).want(t, http.StatusOK, `"open"`)
-	find(t, c.admin.change(t, "usage restore "+name, "Record the lost usage again", "pages"), `(?s)recorded +9\n.*duplicates +1`)
-	find(t, c.admin.creto(t, "usage", "restore", name), `(?s)recorded +0\n.*duplicates +10`)
+	wantText(t, c.restore(t, backup), "a tenant admin has confirmed")
+	wantRefundsLeft("97")
+	wantText(t, c.reviewRestore(t, nil), "Invoices: INV-000001")
 	retry := refunder.post(t, "/reservations", object{"idempotency_key": "second", "meter": "refunds", "amount": "5"})
 	if retry.want(t, http.StatusForbidden, "before a restore"); strings.Contains(retry.body, "new idempotency key") {
 		t.Errorf("the refusal of a settled job suggests a new key: %s", retry.body)
@@ -261,15 +233,9 @@ func TestLostBilling(t *testing.T) {
 		t.Errorf("got %s USD for the model calls, want the %s from before the restore", got, models)
 	}
 
-	c.admin.change(t, "invoice void INV-000002 --lost", "Void the lost number INV-000002")
-	wantText(t, issue("second.json"), "INV-000003")
-	find(t, c.admin.creto(t, "invoice", "list"), `(?s)INV-000003.*INV-000002[^\n]*void.*INV-000001[^\n]*void|INV-000001[^\n]*void.*INV-000002[^\n]*void.*INV-000003`)
-	wantText(t, c.admin.read(t, c.console("/invoices")), "INV-000001", "INV-000002")
 	customer := c.newShell("initech")
-	c.admin.creto(t, "invoice", "download", "second.json", "--out", customer.home)
 	customer.write(t, "trust.txt", readFile(t, o.path("cluster/trust.txt")))
-	find(t, customer.creto(t, "invoice", "verify", "INV-000003.json", "--trust", "trust.txt"), `(?s)\ntotal +32\.00\n.*\nverdict +pass\n`)
-	wantText(t, readFile(t, customer.path("INV-000003.json")), "is unknown after a failure of the ledger")
+	find(t, c.admin.creto(t, "invoice", "list"), `INV-000001[^\n]*32\.00[^\n]*issued|INV-000001[^\n]*issued[^\n]*32\.00`)
 
 	// The proof of an event that was recorded again says who vouches for it.
 	latest := 0
@@ -282,28 +248,18 @@ func TestLostBilling(t *testing.T) {
 
 	// A later restore of that backup loses the work of both clusters.
 	scan(`"accepted"`, "9")
-	wantText(t, checklist, "creto quota renumber")
-	c.admin.change(t, "quota renumber", "IDs that are not log indexes")
-	c.admin.change(t, "kill-switch clear --all --reason restored")
 	again := reserve("fourth")
-	refunder.post(t, "/reservations/"+again+"/settle", object{"amount": "1", "granted_at_ns": "1"}).want(t, http.StatusNotFound, "yours was lost in a restore")
 	settle(unsettled, http.StatusNotFound, "lost in a restore", "the same idempotency key")
 	settle(again, http.StatusOK)
 	wantRefundsLeft("96")
-	o.exportKeys(t)
-	o.authority.creto(t, "ledger", "archive")
+	second := find(t, issue("second.json"), `(INV-\w+-000001)`)
 	c.restore(t, backup) // as if it were botched
-	wantText(t, c.restore(t, backup), "-2.json`")
-	o.exportKeys(t)
-	wantText(t, o.authority.try(t, "inference", "calls").stderr, "history and log key have changed")
-	checklist = readFile(t, o.path("cluster/checklist.txt"))
-	wantText(t, checklist, "invoice INV-000003")
-	for _, file := range []string{name, find(t, checklist, `creto usage restore (\S+-2\.json)`)} {
-		c.admin.write(t, file, readFile(t, o.path("cluster/"+file)))
-		c.admin.change(t, "usage restore "+file, "Record the lost usage again")
-	}
+	c.restore(t, backup)
+	wantText(t, c.reviewRestore(t, nil), second)
 	wantRefundsLeft("96")
 	settle(again, http.StatusNotFound, "lost in a restore")
-	find(t, draft("Initech", "scans"), `\ntotal +36\.00\n`)
-	wantText(t, issue("third.json"), "INV-000004")
+	invoices := c.admin.creto(t, "invoice", "list")
+	if find(t, invoices, second+`[^\n]* 4\.00`); strings.Count(invoices, "INV-") != 2 {
+		t.Errorf("want each invoice once:\n%s", invoices)
+	}
 }

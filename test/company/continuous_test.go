@@ -113,11 +113,9 @@ func (c *company) restoreOnNewHosts(t *testing.T, env []string, args ...string) 
 		h.env, hosts = append(h.env, env...), append(hosts, h)
 		o.edit(t, old.addr, h.addr)
 	}
-	expect.NoError(t, os.RemoveAll(o.path("cluster")))
 	printed := o.creto(t, append([]string{"setup", "creto.yaml", "--yes", "--restore"}, args...)...)
 	o.cheapenRecoveryFile(t)
 	c.startHosts(t, hosts...)
-	o.env = append(o.env, "CRETO_HEADS=off") // the CLI has seen the lost history
 	o.creto(t, "setup", "creto.yaml", "--yes")
 	o.cheapenRecoveryFile(t)
 	o.exportKeys(t)
@@ -212,11 +210,10 @@ func TestHostReturnsToASnapshot(t *testing.T) {
 	// Without setup, the same backups restore with a URL.
 	o.write(t, "kek", readFile(t, h.path("data/keys/kek")))
 	wantText(t, o.creto(t, "restore", "prepare", "file://"+c.backups, "--trust", "cluster/trust.txt", "--kek", "kek", "--dir", "manual", "--node", "127.0.0.1"),
-		"and replayed ", "kill switch: all")
+		"and replayed ")
 
 	c.restoreOnNewHosts(t, nil, "newest")
-	wantText(t, readFile(t, o.path("cluster/checklist.txt")), "kill switch: all")
-	c.admin.signIn(t)
+	wantText(t, c.reviewRestore(t, nil), "had stopped all agents")
 	c.admin.browser.Confirm(t, c.console("/controls/kill-switch"), url.Values{"all": {""}, "clear": {""}})
 	c.modelsAt(c.hosts[0], ada.token).claude(t, "Hello.").wantAnswer(t)
 }
@@ -235,11 +232,8 @@ func TestRolledBackStateIsKept(t *testing.T) {
 	o.clusterAdmin.creto(t, "cluster", "backup", "--out", "kept.creto-backup", "--keyring", "kept.creto-keyring")
 
 	c.restoreOnNewHosts(t, nil, "kept.creto-backup")
-	if checklist := readFile(t, o.path("cluster/checklist.txt")); strings.Contains(checklist, "kill switch: all") || !strings.Contains(checklist, agent) {
-		t.Errorf("want only the kill switch from after the rollback in:\n%s", checklist)
-	}
-	c.admin.signIn(t)
-	c.admin.browser.Confirm(t, c.console("/controls/kill-switch"), url.Values{"all": {""}, "clear": {""}})
+	const undone = "Set the kill switch of all agents"
+	wantText(t, c.reviewRestore(t, nil, undone), undone, "another history")
 	c.admin.browser.Confirm(t, c.console("/controls/kill-switch"), url.Values{"agent": {agent}, "clear": {""}})
 	c.wantRecoveredFromRollback(t)
 

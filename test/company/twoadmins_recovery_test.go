@@ -135,7 +135,7 @@ func (c *commandsOfTwo) restore(t *testing.T, backup string) string {
 	printed, _ := c.setupOverSSH(t, nothing)
 	o.cheapenRecoveryFile(t)
 
-	c.admin.shell = c.newShell("admin-at-" + hosts[0].name) // the old CLI refuses the new history
+	c.admin.shell = c.newShell("admin-at-" + hosts[0].name) // the old one has the old addresses
 	c.admin.signIn(t)
 	c.admin.loginAs(t, "tenant-admin")
 	c.deputy.signIn(t)
@@ -159,7 +159,7 @@ func (c *commandsOfTwo) restoreKeepsRule(t *testing.T, backup string) {
 	c.confirmSetup(t)
 	wantText(t, c.operator.creto(t, "setup", "creto.yaml", "--yes"), "was confirmed and made", "Nothing to do")
 
-	c.both(t, "kill-switch clear --all")
+	c.reviewRestore(t, c.deputy)
 	ada := c.people["ada"]
 	expect.Until(t, "Ada's agent runs", func() bool { return c.modelsAt(c.hosts[0], ada.token).claude(t, "Hello.").status == http.StatusOK })
 }

@@ -100,6 +100,11 @@ func testContinue(t *testing.T, bin, release, mode string) {
 		active := a.servedLevel()
 		if mode == "finalized" {
 			u.finalize()
+		}
+		if mode == "restored" {
+			u.run("kill-switch clear --all")
+		}
+		if mode != "opened" {
 			active = ledger.SupportedLevel
 		}
 		u.reads(a)
@@ -171,7 +176,7 @@ func checkerLimit(release string, err error) bool {
 func restore(t *testing.T, old string, now time.Time) string {
 	t.Helper()
 	dir := t.TempDir()
-	r, err := offline.PrepareRestore(offline.RestoreConfig{
+	r, err := offline.PrepareRestore(t.Context(), offline.RestoreConfig{
 		Dir: dir, Now: now, Plain: true, CAOnNodes: true,
 		Backup:  filepath.Join(old, "state.creto-backup"),
 		Keyring: filepath.Join(old, "state.creto-keyring"),

@@ -17,7 +17,7 @@ import (
 	"github.com/creto-systems/creto/test/lane"
 )
 
-// The commands in a restore's checklist bring back what the archive has after the backup, and
+// A restore brings back the spend and the suspension that the archive has after the backup, and
 // reconciliation marks the lost calls.
 func TestRestoreListsLostEvents(t *testing.T) {
 	lane.Long(t)
@@ -71,7 +71,7 @@ func TestRestoreListsLostEvents(t *testing.T) {
 	writeFile(t, s.path("settings.yaml"), "archive: "+archive)
 	s.cluster, _, err = s.cluster.Restore(t.Context(), cluster.Options{Bin: s.bin, Dir: dir, Nodes: 3},
 		s.path("state.creto-backup"), s.path("state.creto-keyring"), filepath.Join(s.cluster.Nodes[0].Dir, "keys", "kek"), old,
-		"--stop-agents", "--trust", s.path("trust.txt"), "--node-config", s.path("settings.yaml"))
+		"--trust", s.path("trust.txt"), "--node-config", s.path("settings.yaml"))
 	must(t, err)
 	t.Cleanup(s.cluster.Close)
 	admin := s.cluster.Init.AdminSVID
@@ -90,16 +90,8 @@ func TestRestoreListsLostEvents(t *testing.T) {
 			}
 		}
 	}
-	checklist := string(readFiles(t, filepath.Join(dir, "restored", "checklist.txt")))
-	wantText(checklist, "Suspended grace (", "took away tenant-admin", "budget of account research (",
-		"Changes to repeat, among these events: 5")
-	for line := range strings.Lines(checklist) {
-		if command, ok := strings.CutPrefix(line, "      creto "); ok {
-			authority(command)
-		}
-	}
+	wantText(s.run(t, "event", "list", "--kind", "restore.change", "-o", "json"), "restore.change")
 	wantText(s.run(t, "identity", "show", "grace"), "suspended")
-	wantText(s.run(t, "budget", "get", "research"), "10.00")
 	spent, held, _ := s.budget(s.team, "total")
 	equal(t, "spent and held", [2]int64{spent, held}, [2]int64{wantSpent, 0})
 

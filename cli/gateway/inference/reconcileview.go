@@ -122,7 +122,7 @@ func gapAdvice(g *reconcile.Gap, daily bool) string {
 		text += "; they cover whole days, and can include other differences"
 	}
 	if g.Cause == "restore" {
-		text += "; compare them with the lost spend in the restore's checklist.txt, which an operator has"
+		text += "; the restore has recorded those that a later backup had as usage"
 	}
 	return text
 }

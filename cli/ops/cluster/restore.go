@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"path/filepath"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -16,12 +14,10 @@ import (
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/keyring"
 	"github.com/creto-systems/creto/ledger/verify"
+	"github.com/creto-systems/creto/ops/lostevents"
 	"github.com/creto-systems/creto/server/datadir"
 	"github.com/creto-systems/creto/server/offline"
 )
-
-// maxChecklistLines bounds the part of a restore's checklist that is printed.
-const maxChecklistLines = 100
 
 type restoreView struct {
 	statementView
@@ -35,17 +31,8 @@ type restoreView struct {
 	KEKs    []string     `json:"keks,omitempty"`   // that have wrapped record keys of the keyring
 	Rotate  string       `json:"rotate,omitempty"` // to rotate to after the start: the current one is not among those that were given
 
-	Checklist *offline.Checklist `json:"checklist" table:"-"`
-}
-
-// printChecklist prints what the operator must check, and where the rest of a long list is.
-func printChecklist(env *cmdenv.Env, text, file string) {
-	lines := strings.Split(text, "\n")
-	env.Infof("")
-	for _, line := range lines[:min(len(lines), maxChecklistLines)] {
-		env.Infof("%s", line)
-	}
-	env.Infof("the complete checklist is in %s", file)
+	Cutoff time.Time           `json:"cutoff"`
+	Lost   []lostevents.Tenant `json:"lost,omitempty" table:"-"`
 }
 
 // NewRestoreCmd returns the `creto restore` command.
@@ -55,12 +42,13 @@ func NewRestoreCmd(env *cmdenv.Env) *cobra.Command {
 and a new log key. The epoch's first leaf records the restored head, and old nodes cannot sign for
 it. Writes committed after the backup are lost, so approvals from before it must be given again.
 
-  1. Check the backup with creto verify.
-  2. Run creto restore prepare.
-  3. The admins required by the genesis run creto recover sign.
-  4. Run creto restore finish and start the nodes.
-  5. Distribute the new trust file (creto ledger trust). It accepts proofs from before the backup.
-  6. Work through the checklist that step 2 printed.`,
+  1. Run creto restore prepare.
+  2. The admins required by the genesis run creto recover sign.
+  3. Run creto restore finish and start the nodes.
+  4. Distribute the new trust file (creto ledger trust). It accepts proofs from before the backup.
+  5. An admin of each tenant confirms the console's Restore page, which lets agents resume.
+
+For a cluster from creto setup, use creto setup --restore instead.`,
 		newRestorePrepareCmd(env), newRestoreFinishCmd(env))
 }
 
@@ -83,13 +71,9 @@ With --trust, the files are first verified as by creto verify.
 BACKUP can be the nodes' backups URL, with --trust. The command then downloads the newest backup
 and its keyring, and replays the log of continuous backups, optionally up to --until.
 
-The command prints a checklist of each tenant's open approvals, standing grants, budgets, open model
-calls and kill switches, and saves it as checklist.txt in --dir. With --stop-agents, agents stay
-stopped until a tenant admin runs creto kill-switch clear --all.
-
-With --trust, and an archive from --node-config or --archive, the checklist also lists the
-revocations, other restrictions and spend that the archive has after the backup. The command only
-reads the archive. If it cannot, the checklist says so, and the restore continues.`,
+The restore finalizes to the highest feature level and stops all agents. It reads later events from
+the backups and the archive, records their usage and invoices again, and lists their changes for
+each tenant's review. If it cannot read them, the review says so, and the restore continues.`,
 		Example: `  creto restore prepare monday.creto-backup --keyring monday.creto-keyring --kek kek --trust trust.txt --dir cluster --ca-on-nodes \
       --node 10.0.1.1:7400,10.0.1.1:7401 --node 10.0.1.2:7400,10.0.1.2:7401 --node 10.0.1.3:7400,10.0.1.3:7401
   creto restore prepare monday.creto-backup --keyring monday.creto-keyring --keks old/node.yaml --dir cluster --node 10.0.1.1:7400,10.0.1.1:7401`,
@@ -118,7 +102,7 @@ reads the archive. If it cannot, the checklist says so, and the restore continue
 			}
 			bar := env.Progress("restoring", "MB")
 			cfg.Progress = func(done, total uint64) { bar.Set(done>>20, total>>20) }
-			r, err := offline.PrepareRestore(cfg)
+			r, err := offline.PrepareRestore(c.Context(), cfg)
 			bar.Done()
 			if err != nil {
 				return offlineError(err)
@@ -129,7 +113,7 @@ reads the archive. If it cannot, the checklist says so, and the restore continue
 			}
 			v := restoreView{
 				statementView: viewStatement(r.File, raw, r.Statement), Dir: cfg.Dir, Nodes: r.NodeDirs, CADir: r.CADir, Leaves: cmdenv.Count(r.Backup.Leaves),
-				Events: cmdenv.Count(r.Events), Keyring: cfg.Keyring != "", Checklist: r.Checklist,
+				Events: cmdenv.Count(r.Events), Keyring: cfg.Keyring != "", Cutoff: r.Cutoff, Lost: r.Lost,
 			}
 			for _, u := range r.KEKs {
 				v.KEKs = append(v.KEKs, u.KEK.String())
@@ -143,7 +127,11 @@ reads the archive. If it cannot, the checklist says so, and the restore continue
 			if err := env.PrintObject(v); err != nil {
 				return err
 			}
-			printChecklist(env, r.Checklist.Text(cfg.StopAgents), filepath.Join(cfg.Dir, offline.ChecklistFile))
+			for _, t := range r.Lost {
+				for _, line := range t.Describe() {
+					env.Infof("tenant %s: %s", t.Tenant, line)
+				}
+			}
 			cmdenv.ExplainRenewal(env, cfg.Dir, cfg.CAOnNodes, cfg.TTL)
 			env.Infof("next: each admin runs `creto recover sign %s`, then `creto restore finish --dir %s --signature …`", r.File, cfg.Dir)
 			if v.Rotate != "" {
@@ -160,9 +148,8 @@ reads the archive. If it cannot, the checklist says so, and the restore continue
 	f.StringVar(&cfg.KEKs, "keks", "", "file with a list of key-encryption keys (node.yaml of an old node)")
 	f.BoolVar(&cfg.PartialKeys, "partial-keys", false, "continue even if these keys cannot decrypt some addenda")
 	f.StringArrayVar(&nodes, "node", nil, "a node's HOST, for ports 7400 to 7404, or its host:port addresses as PEER,GRPC[,READ[,METRICS]] (repeat for each node)")
-	f.BoolVar(&cfg.StopAgents, "stop-agents", false, stopAgentsUsage)
 	f.StringVar(&cfg.NodeConfig, "node-config", "", "YAML file with settings to add to every node.yaml")
-	f.StringVar(&cfg.Archive, "archive", "", "bucket URL from which to list the lost events; the new nodes do not get it (default: the archive in --node-config)")
+	f.StringVar(&cfg.Archive, "archive", "", "bucket URL from which to read later events; the new nodes do not get it (default: the archive in --node-config)")
 	f.BoolVar(&cfg.Plain, "plain-http", false, "plain HTTP for tiles and metrics (loopback only)")
 	f.BoolVar(&cfg.CAOnNodes, "ca-on-nodes", false, cmdenv.CAOnNodesUsage)
 	f.DurationVar(&cfg.TTL, "ttl", 30*24*time.Hour, "lifetime of the initial certificates")

@@ -23,7 +23,10 @@ func openRestoreSource(ctx context.Context, env *cmdenv.Env, cfg *offline.Restor
 		return cleanup, exit.UsageError(errors.New("--until needs the log of continuous backups"), "pass the nodes' backups URL instead of a file")
 	case !isURL:
 		cfg.Backup = source
-		cfg.Trust, err = verifyRestoreFiles(ctx, env, source, cfg.Keyring)
+		trust, err := verifyRestoreFiles(ctx, env, source, cfg.Keyring)
+		if trust != nil {
+			cfg.Trusts = append(cfg.Trusts, trust)
+		}
 		return cleanup, err
 	case env.Settings.Trust == "" || cfg.Keyring != "":
 		return cleanup, exit.UsageError(errors.New("a URL needs --trust, and takes no --keyring"))
@@ -66,8 +69,7 @@ func downloadBackup(ctx context.Context, env *cmdenv.Env, cfg *offline.RestoreCo
 	}
 	if r.Unconfirmed {
 		fetch.Warn("the node that signed the end of the log is not in the trust file; the log leads to its key, which a former node or admin could forge")
-		trust = cmp.Or(r.Trust, trust)
 	}
-	cfg.Backup, cfg.Keyring, cfg.Trust = r.State, r.Keyring, trust
+	cfg.Backup, cfg.Keyring, cfg.Backups, cfg.Trusts = r.State, r.Keyring, url, append(cfg.Trusts, cmp.Or(r.Trust, trust), trust)
 	return nil
 }

@@ -1,5 +1,5 @@
 // Package kinds describes each event kind for its readers: the types of its body and result, and its
-// phrases in timelines, OCSF messages, change requests and the checklist of a restore.
+// phrases in timelines, OCSF messages, change requests and the review of a restore.
 package kinds
 
 import (
@@ -32,9 +32,9 @@ type Kind struct {
 
 	Backup Backup // see [AwaitsBackup]
 
-	// Lost and Repeat tell the operator of a restore what an event did, and how to do that again. Set
+	// Lost and Repeat tell the admin who reviews a restore what an event did, and how to do that again. Set
 	// them if the kind can take access away or restrict something, unless that effect has a leaf of its
-	// own. Phrases that depend on the event are in package lostevents.
+	// own or package lost records it. Phrases that depend on the event are in package lostevents.
 	Lost, Repeat string
 	OnlyKnown    bool // omit an event about something that is newer than the backup
 }

@@ -1,0 +1,111 @@
+package lostevents
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/creto-systems/creto/admin/restorereview"
+	"github.com/creto-systems/creto/billing/lost"
+	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/restorelog"
+	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/canon"
+	"github.com/creto-systems/creto/oversight/display"
+)
+
+const (
+	maxTextBytes   = 4 << 10 // of an item's text or advice
+	numbersPerNote = 100
+)
+
+func warning(text string) restorereview.Item {
+	return restorereview.Item{Class: restorereview.Warning, Text: display.Line(text)}
+}
+
+// describeSummary returns notes about what was recorded again, and warnings about what was not.
+func describeSummary(s *lost.Summary) (items []restorereview.Item) {
+	note := func(format string, args ...any) {
+		items = append(items, restorereview.Item{Class: restorereview.Note, Text: fmt.Sprintf(format, args...)})
+	}
+	if s.Usage > 0 {
+		note("Usage events: %d", s.Usage)
+	}
+	for numbers := range slices.Chunk(s.Invoices, numbersPerNote) {
+		note("Invoices: %s", strings.Join(numbers, ", "))
+	}
+	for numbers := range slices.Chunk(s.CreditNotes, numbersPerNote) {
+		note("Credit notes: %s", strings.Join(numbers, ", "))
+	}
+	if s.Records > 0 {
+		note("Other billing records, such as payments and subscriptions: %d", s.Records)
+	}
+	for _, u := range s.Unrecorded {
+		text := fmt.Sprintf("not recorded: %s (events: %d", u.What, u.Events)
+		for _, meter := range slices.Sorted(maps.Keys(u.Quantities)) {
+			text += fmt.Sprintf(", %s: %d", meter, u.Quantities[meter])
+		}
+		item := warning(text + "): " + u.Reason)
+		item.Advice = u.Fix
+		items = append(items, item)
+	}
+	return items
+}
+
+// writeItems repeats the stops that can be lifted again, and then lists everything for the review.
+func writeItems(log *restorelog.Writer, tenant nhi.ID, changes []change, notes []restorereview.Item) (items []restorereview.Item, _ error) {
+	for _, c := range changes {
+		if c.stop != nil {
+			results, err := log.Record(tenant, restorelog.Event{Event: nhi.Event{Kind: c.stop.Kind, Body: c.stop.Body}, AsAuthority: true})
+			if err != nil {
+				return nil, err
+			}
+			c.settleStop(isAccepted(&results[0]))
+		}
+		items = append(items, c.Item)
+	}
+	items = append(items, notes...)
+	events := make([]restorelog.Event, len(items))
+	for i := range items {
+		items[i].Text, items[i].Advice = shorten(items[i].Text), shorten(items[i].Advice)
+		events[i].Kind, events[i].Body = restorereview.KindItem, canon.MustMarshal(&items[i])
+	}
+	results, err := log.Record(tenant, events...)
+	for i := range results {
+		if !isAccepted(&results[i]) {
+			return nil, fmt.Errorf("list %q for the review: %s, %s: %v", items[i].Text, results[i].State, results[i].Outcome, results[i].Err)
+		}
+	}
+	return items, err
+}
+
+func isAccepted(r *ledger.EventResult) bool {
+	return r.State == ledger.Sequenced && r.Outcome.Accepted()
+}
+
+func shorten(text string) string {
+	if len(text) <= maxTextBytes {
+		return text
+	}
+	return strings.ToValidUTF8(text[:maxTextBytes], "") + "…"
+}
+
+// Describe returns lines for the operator: the warnings, what was recorded again, and the number of changes.
+func (t *Tenant) Describe() (lines []string) {
+	changes := 0
+	for _, item := range t.Items {
+		switch item.Class {
+		case restorereview.Warning:
+			lines = append(lines, "warning: "+item.Text)
+		case restorereview.Note:
+			lines = append(lines, "Recorded again. "+item.Text)
+		default:
+			changes++
+		}
+	}
+	if changes > 0 {
+		lines = append(lines, fmt.Sprintf("Later changes for an admin to repeat or drop: %d", changes))
+	}
+	return lines
+}
