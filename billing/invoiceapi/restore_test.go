@@ -493,3 +493,18 @@ func TestLostUsageIsNotSentToStripeAgain(t *testing.T) {
 		t.Errorf("got %d units, want the 4 in the backup and the 10 new ones", sent)
 	}
 }
+
+// The restore raises the level, so it is an upgrade too. That alone must bill and refund nothing.
+func TestRestoreOfALevel8Backup(t *testing.T) {
+	d := newDisasterIn(t, newWorldAt(t, level.V8))
+	d.send(d.event(d.shop, "never billed", d.acme, 100))
+	d.Now = day(time.February, 28)
+	backup := d.backup()
+	late := d.event(d.shop, "late", d.acme, 1) // level 8 bills it in the month of its commit
+	late.Event.ClientTime = day(time.January, 31)
+	d.send(late)
+	d.upload()
+	d.Now = day(time.March, 1)
+	wantAllRecorded(t, d.restore(backup))
+	wantLines(t, d.bill(d.acme, february, "4.00"))
+}

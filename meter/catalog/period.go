@@ -6,6 +6,7 @@ import (
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/meter/aggregate"
 	"github.com/creto-systems/creto/meter/versions"
+	"github.com/creto-systems/creto/nhi"
 )
 
 // During returns the definitions by which the leaves [first, end) are priced: those at the last of them, as for Measure. Names that the tenant
@@ -41,6 +42,32 @@ func During(s *ledger.Snapshot, v ledger.View, names []string, first, end uint64
 		}
 	}
 	return out, nil
+}
+
+// endWithRecorded moves the end of a period past those of its definitions that a restore has recorded
+// again after it. to is the time at which the period ends.
+func endWithRecorded(s *ledger.Snapshot, v ledger.View, names []string, end uint64, to int64) (_ uint64, err error) {
+	if restore, ok := ledger.LastRestore(v); !ok || restore.Index < end {
+		return end, nil
+	}
+	for _, name := range names {
+		meters.Leaves(v, []byte(name), end, func(index uint64) bool {
+			var e *ledger.StoredEvent
+			if e, err = s.Event(v.Tenant().Slot, index); err != nil {
+				return false
+			}
+			_, again := nhi.LostUsageIndex(e.Leaf.Token)
+			if ev, bad := nhi.DecodeEvent(e.Payload); !again || bad != nil || ev.ClientTime >= to {
+				return false
+			}
+			end = index + 1
+			return true
+		})
+		if err != nil {
+			return 0, err
+		}
+	}
+	return end, nil
 }
 
 // Current returns the tenant's present definitions among the names. knows reports whether the

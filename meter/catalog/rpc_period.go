@@ -47,6 +47,9 @@ func (s *service) ListDefinitions(ctx context.Context, req *cretov1.ListDefiniti
 		if err != nil {
 			return err
 		}
+		if end, err = endWithRecorded(snap, v, req.GetNames(), end, req.GetToTimeNs()); err != nil {
+			return err
+		}
 		list, err := During(snap, v, req.GetNames(), first, end)
 		res.Read = info
 		for i := range list {
