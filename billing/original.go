@@ -1,7 +1,8 @@
 package billing
 
 import (
-	"encoding/json"
+	"slices"
+	"strings"
 
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/verify"
@@ -13,15 +14,31 @@ import (
 // Original is what a restore says about an invoice or a credit note that it records again. It travels
 // as the event's quotes, so that the body has the form that verifiers replay.
 type Original struct {
-	Number   string `json:"number"`
-	Partial  bool   `json:"partial,omitempty"`   // see Recorded
-	NoCredit bool   `json:"no_credit,omitempty"` // it was issued below level.CustomerCredit
+	Number   string
+	Partial  bool // see Recorded
+	NoCredit bool // it was issued below level.CustomerCredit
 }
 
-// Encode returns the event's quotes.
+const (
+	flagPartial  = "partial"
+	flagNoCredit = "no-credit"
+)
+
+// Encode returns the event's quotes: the number and the flags that are set, separated by spaces.
 func (o Original) Encode() string {
-	text, _ := json.Marshal(o) // strings and booleans cannot fail
-	return string(text)
+	text := o.Number
+	if o.Partial {
+		text += " " + flagPartial
+	}
+	if o.NoCredit {
+		text += " " + flagNoCredit
+	}
+	return text
+}
+
+func decodeOriginal(quotes string) Original {
+	words := strings.Split(quotes, " ")
+	return Original{words[0], slices.Contains(words, flagPartial), slices.Contains(words, flagNoCredit)}
 }
 
 // Recorded describes an invoice that a restore has recorded again. The indexes in its document are
@@ -36,7 +53,7 @@ type Recorded struct {
 // recorded again keeps its own, of a series that has ended.
 func takeNumber(v ledger.View, ev *ledger.Event, series string) (o Original, d ledger.Decision) {
 	if ev.Lost {
-		if json.Unmarshal([]byte(ev.Verdict.Quotes), &o) != nil || (&kind.MoveBody{Number: o.Number}).Check() != nil {
+		if o = decodeOriginal(ev.Verdict.Quotes); (&kind.MoveBody{Number: o.Number}).Check() != nil {
 			return o, meter.Refuse(verify.OutcomeInvalid, "the lost document has no valid number")
 		}
 		if _, _, used := invoices.At(v, []byte(o.Number), versions.Latest); used {

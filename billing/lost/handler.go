@@ -46,11 +46,11 @@ func (handler) Expire(ledger.View, ledger.Timer, ledger.Stamp) ledger.Decision {
 }
 
 func (handler) Decide(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.Decision {
-	if v.Active() >= level.RestoreReviews && !ev.Lost {
-		return meter.Refuse(verify.OutcomeClosed, errAutomatic.Error())
-	}
 	if !ev.Lost && !ledger.ByTenantAdmin(v, ev) {
 		return meter.Refuse(verify.OutcomeUnauthorized, "only a tenant admin or the tenant's authority can record what a restore has lost")
+	}
+	if v.Active() >= level.RestoreReviews && !ev.Lost {
+		return meter.Refuse(verify.OutcomeClosed, errAutomatic.Error())
 	}
 	restore, ok := ledger.LastRestore(v)
 	if !ok {

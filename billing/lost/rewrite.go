@@ -15,7 +15,6 @@ import (
 	"github.com/creto-systems/creto/meter/leaseid"
 	"github.com/creto-systems/creto/nhi"
 	oversight "github.com/creto-systems/creto/oversight/kind"
-	runs "github.com/creto-systems/creto/sandbox"
 	sandbox "github.com/creto-systems/creto/sandbox/kind"
 )
 
@@ -195,8 +194,10 @@ func (w *rewriter) userOf(leaf *verify.Leaf, body []byte) user {
 			return user{l.Holder, l.Account, l.Link}
 		}
 		from.leaf, from.position = w.leaseIDs.Split(leaf.Lease.ID)
-	} else if run, ok := runs.Get(w.view, from.leaf); ok {
-		return user{run.Agent, run.Account, run.Link}
+	} else if from.leaf != 0 && from.leaf < w.view.NextIndex() {
+		if claim, ok := w.view.Leaf(from.leaf); ok {
+			return user{claim.Agent, claim.Account, claim.Link}
+		}
 	}
 	return cmp.Or(w.holders[from], user{leaf.Agent, leaf.Account, leaf.Link})
 }
