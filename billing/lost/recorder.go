@@ -41,7 +41,6 @@ type Recorder struct {
 
 	branch *branch // nil before a branch's first event
 	number int     // of the branch
-	last   *branch // that was finished
 }
 
 // requestID is what the ledger accepts only once. A zero sender is the new node.
@@ -289,7 +288,7 @@ func (r *Recorder) closeView() {
 func (r *Recorder) Finish(complete bool) (Summary, error) {
 	b := r.begin()
 	defer r.closeView()
-	r.branch, r.last, r.number = nil, b, r.number+1
+	r.branch, r.number = nil, r.number+1
 	if err := r.flush(); err != nil {
 		return Summary{}, err
 	}
@@ -312,12 +311,6 @@ func (r *Recorder) cover(c *Coverage) error {
 		err = fmt.Errorf("record which lost time is known: %s", refusalOf(&results[0]))
 	}
 	return err
-}
-
-// Recorded reports whether the new log has the event at an index of the branch that was finished last.
-func (r *Recorder) Recorded(index uint64) bool {
-	id, ok := r.last.recorded[index]
-	return ok && r.indexes[id] != 0
 }
 
 // newID is the same in every restore. No two leaves have the same time.

@@ -210,7 +210,6 @@ func (r *Recorder) addReversal(x *entry) error {
 	}
 	if usage, ok := v.Leaf(target); ok {
 		if usage.TakenBackBy != 0 || len(usage.Quantities) == 0 {
-			r.branch.recorded[x.Leaf.Index] = requestID{ev.Agent, ev.ID}
 			return nil
 		}
 		charged, err := meter.ChargedTo(v, usage.Leaf, usage.Detail)
