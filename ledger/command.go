@@ -522,7 +522,11 @@ func (c *Command) decodeRewrap(r *commandReader) {
 // with the version, key 2 with the type. What cannot be read is refused when it is decoded. Raising the level can search
 // the index of leaves, which shows only committed batches.
 func standsAlone(data []byte) bool {
-	return len(data) > 4 && data[1] == 1 && data[3] == 2 && (CommandType(data[4]) >= CommandPrune || CommandType(data[4]) == CommandActivate)
+	if len(data) <= 4 || data[1] != 1 || data[3] != 2 {
+		return false
+	}
+	t := CommandType(data[4])
+	return t >= CommandPrune || t == CommandActivate || t == CommandContinue
 }
 
 // DecodeCommand decodes the data of a Raft entry. Envelopes and ciphertexts alias b. The error matches ErrCommand.

@@ -5,7 +5,6 @@ import (
 	"encoding/binary"
 
 	"github.com/creto-systems/creto/ledger/internal/store"
-	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi/canon"
 )
 
@@ -48,7 +47,7 @@ func scanPostings(st store.State, list store.Posting, from uint64, fn func(index
 	})
 }
 
-// RaisedAt returns when an admin raised the ledger to a feature level. It returns 0 if the view's log
+// RaisedAt returns when an admin or a restore raised the ledger to a feature level. It returns 0 if the view's log
 // began at that level, or has not reached it.
 func RaisedAt(v View, level uint32) int64 {
 	system := v.System()
@@ -59,7 +58,7 @@ func RaisedAt(v View, level uint32) int64 {
 		if !ok || canon.Unmarshal(leaf.Event, &body) != nil || body.Active != level {
 			continue
 		}
-		if leaf.Cause.Kind == verify.CauseEvent && v.Tenant().Created < index {
+		if v.Tenant().Created < index {
 			return leaf.Time
 		}
 	}

@@ -34,21 +34,6 @@ func (u *LostUsage) Write(token nhi.Digest) Write {
 	return Write{Table: TableLostUsage, Key: token[:], Value: canon.MustMarshal(u)}
 }
 
-// QueuedLostUsage returns the payloads of the first events that wait to be signed, in their order.
-func QueuedLostUsage(v View, limit int) (payloads [][]byte) {
-	v.Scan(TableLostUsage, nil, nil, false, func(key, value []byte) bool {
-		if len(key) == len(nhi.Digest{}) {
-			var u LostUsage
-			if err := canon.Unmarshal(bytes.Clone(value), &u); err != nil {
-				store.Must(store.Corrupt("lost usage: %v", err))
-			}
-			payloads = append(payloads, u.Payload)
-		}
-		return len(payloads) < limit
-	})
-	return payloads
-}
-
 // UsagePrunedBefore returns the commit time before which retention may have deleted usage, and with it
 // the request IDs that show a repeat. It is 0 if retention has deleted none.
 func UsagePrunedBefore(v View) int64 {

@@ -110,7 +110,7 @@ var rules = []rule{
 		"invoice.collect", "invoice.credit", "invoice.dispute", "invoice.pay", "invoice.void",
 		"meter.define", "meter.retire", "outbox.callback", "outbox.sent", "outbox.take", "plan.set",
 		"quota.account.close", "quota.account.move", "quota.correct", "quota.grant", "quota.raise", "quota.release", "quota.renumber", "quota.set", "quota.share",
-		"restore.coverage", "restore.number", "restore.usage",
+		"restore.change", "restore.coverage", "restore.number", "restore.review", "restore.usage",
 		"sandbox.bind", "sandbox.budget", "sandbox.node", "sandbox.offer", "sandbox.sample", "sandbox.stop", "sandbox.template",
 		"sandbox.template.budget", "sandbox.template.remove", "sandbox.token", "sandbox.usage", "setup.operator",
 		"stripe.batch", "stripe.cancel", "stripe.customer", "stripe.entitled", "stripe.notice", "stripe.payer", "stripe.payment",

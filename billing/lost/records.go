@@ -192,5 +192,5 @@ func (r *Recorder) moveInvoice(x *entry, name, number, reason string) error {
 
 // Records reports whether a Recorder takes care of the changes of a kind, so that no admin must repeat them.
 func Records(name string) bool {
-	return isRecord(name) || name == kind.Reverse || name == kind.MoveAccount
+	return isRecord(name) || name == kind.Reverse
 }

@@ -48,6 +48,8 @@ type history struct {
 	tenant nhi.ID
 	names  []string // of all the tenant's segments
 	cutoff int64    // the backup's last commit time
+	// archived means that the backup names a segment.
+	archived bool
 	// branch means that names has the segments of one branch, which follow reads across its restores.
 	branch bool
 
@@ -77,8 +79,8 @@ type step struct {
 
 // follow visits the events after the backup in order. It returns an error if the bucket fails.
 func (h *history) follow(ctx context.Context, visit func(*segment.Event)) error {
-	if len(h.names) == 0 {
-		return errors.New("the archive has no object of this tenant; it was not archived yet, or the URL is wrong")
+	if len(h.names) == 0 && h.archived {
+		return errors.New("the archive has no object of this tenant, although the backup names some; check its URL")
 	}
 	// A segment ends with its first event's day, so those of earlier days have no lost events.
 	day := time.Unix(0, h.cutoff).UTC().Format(time.DateOnly)

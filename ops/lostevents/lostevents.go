@@ -132,7 +132,11 @@ func (c *Config) recordTenant(ctx context.Context, tenant ledger.Tenant, h histo
 	if err != nil {
 		return t, err
 	}
-	h.size, h.root, h.problems = head.Size, head.Root, slices.Clone(c.Problems)
+	archive, err := c.Backup.ArchiveStatus(tenant.Slot)
+	if err != nil {
+		return t, err
+	}
+	h.size, h.root, h.archived, h.problems = head.Size, head.Root, archive.To > 0, slices.Clone(c.Problems)
 	r := newTenantReader(c, view, h)
 	err = ledger.Guard(func() error {
 		if err := r.read(ctx); err != nil {

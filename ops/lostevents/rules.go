@@ -133,6 +133,13 @@ var rules = map[string]func(*event) rule{
 	meter.CloseAccount: toggle("account {account}", without("reopen"),
 		say("Closed the account {account:account}", "creto account close {account}")),
 
+	meter.MoveAccount: func(e *event) rule {
+		if !e.has("parent") {
+			return say("Moved the account {account:account} to the root", "creto account move {account} --to /")
+		}
+		return say("Moved the account {account:account} to {parent:account}", "creto account move {account} --to {parent}")
+	},
+
 	oversight.Stop: stopRule,
 	oversight.SetApprover: func(e *event) rule {
 		if !e.has("groups") {

@@ -97,7 +97,7 @@ func (r *tenantReader) addTo(record func(*segment.Event, []nhi.Addendum) error, 
 }
 
 func (r *tenantReader) addendaOf(e *segment.Event) []nhi.Addendum {
-	if len(e.Leaf.Addenda) == 0 || !lost.Records(e.Leaf.Kind) {
+	if len(e.Leaf.Addenda) == 0 {
 		return nil
 	}
 	for _, l := range r.later {

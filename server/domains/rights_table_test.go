@@ -187,6 +187,8 @@ var rightsTable = map[string]rightsRow{
 	"invoice.issue":       {billers + " opted-in", `{"sha256":$DIGEST,"customer":$NEW,"from":1,"to":2,"first":0,"end":1,"book":$BOOK,"currency":"USD","total":1}`},
 	"invoice.pay":         {billers + " opted-in", `{"number":"INV-1"}`},
 	"invoice.void":        {billers + " opted-in", `{"number":"INV-1","reason":"x"}`},
+	"restore.change":      {nobody, `{"class":"note","text":"x"}`},
+	"restore.review":      {optedIn, `{"restore":1}`},
 	"restore.coverage":    {optedIn, `{"from":1,"through":2}`},
 	"restore.number":      {optedIn, `{"number":"INV-000001"}`},
 	"restore.usage":       {optedIn, `{"events":[]}`},

@@ -25,8 +25,6 @@ import (
 // maxStatement bounds a file with a statement.
 const maxStatement = 256 << 10
 
-const stopAgentsUsage = "set every tenant's kill switch, until a tenant admin clears it"
-
 // statementView is what admins sign, for people.
 type statementView struct {
 	File      string         `json:"file"`
