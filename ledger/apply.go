@@ -225,7 +225,8 @@ func (a *apply) roll() {
 // stamp begins the command's stamps by the stamp rule: within what the certificate allows, once there is one.
 func (a *apply) stamp(proposed int64) {
 	a.quality = verify.Quality{Code: verify.QualityCarried}
-	if a.time.cert != nil {
+	// The old cluster's certificate would date what a restore records before it has happened.
+	if byRestore := a.time.beyond && a.isRecording(); a.time.cert != nil && !byRestore {
 		a.certifiedStamp(proposed)
 	} else {
 		a.freeStamp(proposed)

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/creto-systems/creto/access/change"
+	"github.com/creto-systems/creto/admin/restorereview"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/refusal"
 	"github.com/creto-systems/creto/ledger/verify"
@@ -47,7 +48,7 @@ type Refusal struct {
 }
 
 // accessKinds start the names of the kinds that decide who can act, and under which supervision.
-var accessKinds = []string{"access.", "admin.role.", "delegation.", "identity.", "team.", "workload.", meterkind.Account, kind.Stop}
+var accessKinds = []string{"access.", "admin.role.", "delegation.", "identity.", "team.", "workload.", meterkind.Account, kind.Stop, restorereview.KindReview}
 
 func changesAccess(name string) bool {
 	return name != registry.KindErase && slices.ContainsFunc(accessKinds, func(prefix string) bool { return strings.HasPrefix(name, prefix) })

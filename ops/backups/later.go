@@ -64,6 +64,7 @@ func ReplayLater(ctx context.Context, c LaterConfig) (all []Later, problems []st
 }
 
 // laterClusters returns the restore IDs of the clusters that have an object from after the backup.
+// It adds the last cluster unless the backup is its end, because a rollback leaves events of an earlier time.
 func (c *LaterConfig) laterClusters(d *Download) (restores []string) {
 	created := time.Unix(0, c.Restored.Created)
 	add := func(restore string, at time.Time, index uint64) {
@@ -78,6 +79,12 @@ func (c *LaterConfig) laterClusters(d *Download) (restores []string) {
 	}
 	for _, s := range d.logs {
 		add(s.restore, s.end, s.to)
+	}
+	if len(d.all) > 0 {
+		last := d.all[newestOfLastRestore(d.all)]
+		if end := d.logs.of(last.restore).reach(last.index).to; last.isBase() && end != c.Restored.Index && !slices.Contains(restores, last.restore) {
+			restores = append(restores, last.restore)
+		}
 	}
 	return restores
 }

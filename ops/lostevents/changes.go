@@ -111,6 +111,9 @@ func (c *changes) describe(e *segment.Event) (*change, error) {
 		found.Advice, _ = c.render(r.repeat, body)
 		found.setSteps(ev)
 	}
+	if found.subject == "" && found.Repeat == nil { // the same advice is given once
+		found.subject = found.Text + found.Advice
+	}
 	return found, nil
 }
 

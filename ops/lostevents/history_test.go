@@ -288,3 +288,18 @@ func TestRunningNodeCannotRecord(t *testing.T) {
 		t.Errorf("got %s, want the command refused before its ID is looked up", r.State)
 	}
 }
+
+// An invoice is refused before the end of its period, so the old certificate must not hold time back.
+func TestRecordedEventsAreNotBackdated(t *testing.T) {
+	w := newWorld(t)
+	w.Certify()
+	backup := w.Backup()
+	w.Advance(48 * time.Hour)
+	w.Certify()
+	w.suspend(w.ada)
+	later := w.snapshot()
+	w.restore(backup, Config{Later: later})
+	if got, lost := w.snapshot()[0].Time(), later[0].Time(); got < lost {
+		t.Errorf("recorded %v before the event happened", time.Duration(lost-got))
+	}
+}
