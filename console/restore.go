@@ -10,7 +10,6 @@ import (
 	"github.com/creto-systems/creto/access/change"
 	changerequest "github.com/creto-systems/creto/access/change/request"
 	"github.com/creto-systems/creto/admin/changepreview"
-	"github.com/creto-systems/creto/admin/restorereview"
 	"github.com/creto-systems/creto/gateway/calls"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/meter"
@@ -23,6 +22,7 @@ import (
 	"github.com/creto-systems/creto/oversight"
 	"github.com/creto-systems/creto/oversight/approvalapi"
 	"github.com/creto-systems/creto/oversight/kind"
+	"github.com/creto-systems/creto/oversight/restorereview"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 

@@ -203,6 +203,7 @@ func TestControlRecordAfterEvictionErasureAndRetention(t *testing.T) {
 		t.Error("the record is complete despite the restore")
 	}
 
+	a.byAuthority(kind.Stop, level3Body{&kind.StopBody{Resume: true}}) // pruning waits for the review
 	a.byAuthority(ledger.KindRetentionSet, &ledger.RetentionBody{Classes: []ledger.ClassDays{{Class: ledger.RetainApprovals, Days: 365}}})
 	a.Clock.Advance(340 * testDay)
 	eventually(t, "the pruning", func() bool {

@@ -32,7 +32,7 @@ func (s *Setup) newPlan(ctx context.Context, leader hosts.Probe, members *member
 	if p.tenant, err = s.planTenant(ctx, leader); err != nil {
 		return nil, err
 	}
-	s.review = p.tenant.Review
+	s.findings = append(s.findings, finding{review: p.tenant.Review})
 	s.loadFingerprints() // the tenant's plan can take over another workstation's state
 	if p.sandboxes, p.hostsErr = planSandboxHosts(ctx, s.cluster, p.tenant.Restore); p.hostsErr == nil {
 		p.hosts, p.hostsErr = s.planHosts(ctx, p)

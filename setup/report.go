@@ -15,8 +15,9 @@ var ErrBlocked = errors.New("parts of the file are not in effect; fix the faults
 // A finding is a way in which the cluster is not known to match the file. The check that makes one
 // also explains it to the user.
 type finding struct {
-	kind findingKind
-	host string // that is down
+	kind   findingKind
+	host   string // that is down
+	review string // see tenant.Plan.Review
 }
 
 // findingKind is ordered by severity.
@@ -42,7 +43,7 @@ func worst(findings []finding) (kind findingKind) {
 func findingOf(n hosts.Need, host string) finding {
 	switch {
 	case n.Health == hosts.Down:
-		return finding{down, host}
+		return finding{kind: down, host: host}
 	case n.Action != hosts.None || n.Health == hosts.Unpriced:
 		return finding{kind: pending}
 	}
@@ -80,13 +81,13 @@ func (s *Setup) report(needs []hosts.Need, m *membership) error {
 		s.explainNoChange(worst(findings))
 	}
 	s.printURLs()
-	if s.review != "" {
-		s.Print("A restore has stopped all agents. They resume when a tenant admin has confirmed %s", s.review)
-	}
 	var downHosts []string
 	for _, f := range findings {
 		if f.kind == down {
 			downHosts = append(downHosts, f.host)
+		}
+		if f.review != "" {
+			s.Print("A restore has stopped all agents. They resume when a tenant admin has confirmed %s", f.review)
 		}
 	}
 	if len(downHosts) > 0 {

@@ -199,7 +199,7 @@ func (h *sandboxHosts) explain() (findings []finding) {
 			h.Print("  tar -c -C %s . | ssh %s '%s'", h.Quote(dir), host, installSandboxNode)
 			h.Log("If the certificate in that directory has expired, run setup with --replace %s.", host)
 		default:
-			findings = append(findings, finding{down, host})
+			findings = append(findings, finding{kind: down, host: host})
 			h.Log("The sandbox host %s does not report. If it lost its disk or its certificate expired, run setup with --replace %[1]s.", host)
 		}
 	}

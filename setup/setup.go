@@ -71,7 +71,6 @@ type Setup struct {
 	turn   *tenant.Turn
 
 	findings       []finding
-	review         string          // see tenant.Plan.Review
 	tenantFindings []finding       // of the last time that the tenant was applied
 	printed        map[string]bool // about the tenant, which a run can apply twice
 }

@@ -10,7 +10,6 @@ import (
 	"strings"
 
 	"github.com/creto-systems/creto/access/change"
-	"github.com/creto-systems/creto/admin/restorereview"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/refusal"
 	"github.com/creto-systems/creto/ledger/verify"
@@ -21,6 +20,7 @@ import (
 	"github.com/creto-systems/creto/oversight/control"
 	"github.com/creto-systems/creto/oversight/control/counter"
 	"github.com/creto-systems/creto/oversight/kind"
+	"github.com/creto-systems/creto/oversight/restorereview"
 )
 
 // Config says how to preview events.

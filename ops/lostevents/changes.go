@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/creto-systems/creto/admin/restorereview"
 	"github.com/creto-systems/creto/billing/lost"
 	"github.com/creto-systems/creto/evidence/timeline/fields"
 	"github.com/creto-systems/creto/evidence/timeline/kinds"
@@ -21,6 +20,7 @@ import (
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
 	"github.com/creto-systems/creto/oversight/display"
+	"github.com/creto-systems/creto/oversight/restorereview"
 )
 
 // maxChanges limits the changes of each kind, so that frequent ones cannot displace rare ones.

@@ -12,7 +12,6 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/creto-systems/creto/admin/restorereview"
 	"github.com/creto-systems/creto/billing/lost"
 	"github.com/creto-systems/creto/internal/bucket"
 	"github.com/creto-systems/creto/ledger"
@@ -25,6 +24,7 @@ import (
 	"github.com/creto-systems/creto/nhi/canon"
 	"github.com/creto-systems/creto/nhi/registry"
 	"github.com/creto-systems/creto/ops/archive"
+	"github.com/creto-systems/creto/oversight/restorereview"
 )
 
 func must[T any](v T, err error) T {

@@ -6,13 +6,13 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/creto-systems/creto/admin/restorereview"
 	"github.com/creto-systems/creto/billing/lost"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/restorelog"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
 	"github.com/creto-systems/creto/oversight/display"
+	"github.com/creto-systems/creto/oversight/restorereview"
 )
 
 const (

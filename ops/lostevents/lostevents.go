@@ -13,7 +13,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/creto-systems/creto/admin/restorereview"
 	"github.com/creto-systems/creto/internal/bucket"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/keyring"
@@ -21,6 +20,7 @@ import (
 	"github.com/creto-systems/creto/ledger/segment"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/oversight/restorereview"
 )
 
 // Config says what survives of the time after a backup.

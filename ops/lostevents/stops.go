@@ -4,13 +4,13 @@ import (
 	"cmp"
 
 	"github.com/creto-systems/creto/access/workload"
-	"github.com/creto-systems/creto/admin/restorereview"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/adminkinds"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
 	"github.com/creto-systems/creto/nhi/registry"
 	oversight "github.com/creto-systems/creto/oversight/kind"
+	"github.com/creto-systems/creto/oversight/restorereview"
 )
 
 // maxStepBytes leaves room for the rest of an item in its event.

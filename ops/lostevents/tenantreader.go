@@ -6,12 +6,12 @@ import (
 	"slices"
 	"time"
 
-	"github.com/creto-systems/creto/admin/restorereview"
 	"github.com/creto-systems/creto/billing/lost"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/segment"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/oversight/restorereview"
 )
 
 // tenantReader follows the branches of one tenant's log after the backup.

@@ -254,12 +254,13 @@ func TestConfirmableKindsAreAdministrative(t *testing.T) {
 		if row, _ := adminkinds.Of(k.Name); row.Confirmed != adminkinds.Directly || k.Name == request.KindAccept || k.Name == request.KindSecond {
 			continue
 		}
-		acceptsNoDelegation := k.Name == approval.SetManagers || k.Name == approval.SetTeam || k.Name == "quota.account.rename" || k.Name == "quota.release"
+		acceptsNoDelegation := k.Name == approval.SetManagers || k.Name == approval.SetTeam || k.Name == "quota.account.rename" || k.Name == "quota.release" ||
+			k.Name == "restore.review"
 		if n++; !registry.Administrative(k.Name) && !acceptsNoDelegation || k.System || k.Class != ledger.Ask {
 			t.Errorf("%s is not an administrative request of a tenant", k.Name)
 		}
 	}
-	if n != 37 {
-		t.Errorf("got %d confirmable kinds, want 37; is a name misspelled?", n)
+	if n != 38 {
+		t.Errorf("got %d confirmable kinds, want 38; is a name misspelled?", n)
 	}
 }

@@ -7,7 +7,6 @@ import (
 	access "github.com/creto-systems/creto/access/kind"
 	"github.com/creto-systems/creto/access/setuprun"
 	"github.com/creto-systems/creto/access/workload"
-	"github.com/creto-systems/creto/admin/restorereview"
 	"github.com/creto-systems/creto/billing"
 	"github.com/creto-systems/creto/billing/lost"
 	"github.com/creto-systems/creto/ledger"
@@ -24,6 +23,7 @@ import (
 	"github.com/creto-systems/creto/oversight/control"
 	"github.com/creto-systems/creto/oversight/gap"
 	oversight "github.com/creto-systems/creto/oversight/kind"
+	"github.com/creto-systems/creto/oversight/restorereview"
 	sandbox "github.com/creto-systems/creto/sandbox/kind"
 )
 
