@@ -84,10 +84,7 @@ func (r *replayer) describeErasures(known replay.Header, repeated bool) string {
 	}
 	text := fmt.Sprintf("Data that was erased after %s can be back; erase it again.", formatTime(time.Unix(0, known.Created)))
 	if repeated {
-		text = "Any later erasures were repeated: their data stays unreadable, although the restored log lacks their events. " + text
-	}
-	if r.all[newestOfLastRestore(r.all)].restore != r.entry.restore {
-		text += " A cluster that was restored later has its own history, and none of its erasures were repeated."
+		text = "Any later erasures were repeated, so their data stays unreadable. " + text
 	}
 	return text
 }

@@ -303,3 +303,15 @@ func TestRecordedEventsAreNotBackdated(t *testing.T) {
 		t.Errorf("recorded %v before the event happened", time.Duration(lost-got))
 	}
 }
+
+// The old cluster can be lost before it has carried out an erasure that it has accepted.
+func TestLaterErasureIsRepeated(t *testing.T) {
+	w := newWorld(t)
+	backup := w.Backup()
+	w.Accepted(w.Submit(w.Event(w.Authority, ledger.KindEraseSubject, &ledger.EraseSubjectBody{Subject: w.ada.ID}))...)
+	item := w.restore(backup, Config{Later: w.snapshot()}).Items[0]
+	snap := w.snapshot()[0]
+	if jobs := must(snap.EraseDue(must(snap.Tenant(w.Tenant)))); !item.InForce || item.Repeat != nil || len(jobs) != 1 {
+		t.Errorf("got %+v and the jobs %v, want one erasure that needs no admin", item, jobs)
+	}
+}

@@ -34,8 +34,9 @@ func stepOf(kind string, body any) *restorereview.Step {
 	return &restorereview.Step{Kind: kind, Body: canon.MustMarshal(body)}
 }
 
-// setSteps says how the restore and the review repeat a change. The restore itself repeats only what
-// can be lifted again, so that a restore to a time can still undo a bad revocation.
+// setSteps says how the restore and the review repeat a change. The restore itself repeats
+// erasures, which are final anyway, and what can be lifted again. So a restore to a time can still undo a
+// bad revocation.
 func (c *change) setSteps(e *event) {
 	switch kind := e.Leaf.Kind; kind {
 	case registry.KindSuspend, registry.KindSuspended, registry.KindRevoke, registry.KindRevoked:
@@ -58,7 +59,7 @@ func (c *change) setSteps(e *event) {
 		if c.Repeat = stepOf(kind, oversight.StopBody{Agent: b.Agent, Resume: b.Resume}); !b.Resume && !b.Agent.IsZero() {
 			c.stop, c.lift = c.Repeat, stepOf(kind, oversight.StopBody{Agent: b.Agent, Resume: true})
 		}
-	case ledger.KindHoldSet:
+	case ledger.KindHoldSet, ledger.KindEraseSubject, registry.KindErase:
 		c.Repeat = &restorereview.Step{Kind: kind, Body: e.encoded}
 		c.stop = c.Repeat
 	case oversight.Claim: // it must not be approved and run again

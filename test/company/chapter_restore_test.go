@@ -133,7 +133,7 @@ func everyHostIsLost(t *testing.T, c *company) {
 	wantText(t, o.authority.try(t, "doctor", "--tenant-only").stdout, "a restore has stopped all agents")
 	wantText(t, o.authority.try(t, "kill-switch", "clear", "--all").stderr, "Restore page")
 	review := c.reviewRestore(t, nil)
-	wantText(t, review, "Suspended "+address(leaver.name), "Already stopped", "Usage events: 3")
+	wantText(t, review, "Suspended "+address(leaver.name), "In force", "Usage events: 3")
 	if strings.Contains(review, "read token") {
 		t.Fatalf("want none of setup's own tokens in:\n%s", review)
 	}

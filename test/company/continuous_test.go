@@ -98,7 +98,7 @@ func TestDisasterUnderLoad(t *testing.T) {
 	wantRestored(disaster.Add(-promisedLoss), disaster)
 
 	printed := c.restoreOnNewHosts(t, store.Env(), "newest", "--until", beforeErasure.UTC().Format(time.RFC3339))
-	wantText(t, printed, "later erasures were repeated", "A cluster that was restored later")
+	wantText(t, printed, "later erasures were repeated")
 	wantRestored(beforeErasure.Add(-65*time.Second), beforeErasure.Add(5*time.Second))
 }
 

@@ -14,7 +14,7 @@ import (
 	"github.com/creto-systems/creto/test/internal/expect"
 )
 
-var reviewBox = regexp.MustCompile(`<input type="checkbox" name="(\w+)" value="(\d+)"( checked)?>([^<]*)`)
+var reviewBox = regexp.MustCompile(`<input type="checkbox" name="(\w+)" value="(\d+)"( checked)?>(.*?)</label>`)
 
 // reviewRestore has the admin confirm the Restore page as it is, but for the items with a text in
 // toggled. second is the second admin, or nil. It returns the page's text.
