@@ -48,6 +48,7 @@ func newTranscript(t *testing.T) *transcript {
 		"PATH=" + orPanic(filepath.Abs("testdata/bin")) + ":" + r.home + ":" + os.Getenv("PATH"),
 	}
 	r.edit(r.host(0), remoteHost)
+	r.edit("admins:", "backups: none\nadmins:")
 	r.edit("  listen: {admin: \"off\"}\n", "")
 	r.edit("50USD/month", "50USD/month, supervision: enforce")
 	return r
