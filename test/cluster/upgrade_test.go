@@ -220,11 +220,8 @@ func TestFault16(t *testing.T) {
 		t.Errorf("finalize --check after the upgrade: got %s", out)
 	}
 	h.levels(level)
-	finalize := func(c *harness) {
-		c.admin(bin, "cluster", "finalize", "--as", h.Init.AdminKey)
-		c.levels(ledger.SupportedLevel)
-	}
-	finalize(h)
+	h.admin(bin, "cluster", "finalize", "--as", h.Init.AdminKey)
+	h.levels(ledger.SupportedLevel)
 	h.more(l, 20, time.Minute)
 	h.admin(old, "cluster", "status")
 
@@ -250,8 +247,8 @@ func TestFault16(t *testing.T) {
 	h.ok(err)
 	t.Cleanup(c.Close)
 	r := &harness{Cluster: c, t: t, tenants: []*Tenant{restored}}
-	r.levels(level)
-	finalize(r)
+	r.levels(ledger.SupportedLevel)
+	r.ok(restored.Resume(t.Context()))
 	r.more(r.load(restored, 1), 20, time.Minute)
 	verifies(t, "the release's proof after the restore", oldProof, r.trust(0, filepath.Join(dir, "restored-trust.txt")), true)
 	r.end()

@@ -24,7 +24,8 @@ func TestKilledUnfinalizedCluster(t *testing.T) {
 	check(t, json.Unmarshal(read(t, level8Unfinalized, "acknowledged.json"), &acks))
 	dir := unpack(t, level8Unfinalized)
 	wantUnappliedTail(t, filepath.Join(dir, "node1"))
-	u := startFinalized(t, dir, dir)
+	u := startUnfinalized(t, dir, dir)
+	u.finalize()
 	defer u.stop()
 
 	const tokensPerEvent = 8
@@ -49,19 +50,19 @@ func TestKilledUnfinalizedCluster(t *testing.T) {
 func TestUnfinalizedBackup(t *testing.T) {
 	lane.E2E(t)
 	files := unpack(t, level8Unfinalized)
-	u := startFinalized(t, restore(t, files, resumeClock(t, level8Unfinalized).Now()), files)
+	u := startUnfinalized(t, restore(t, files, resumeClock(t, level8Unfinalized).Now()), files)
 	defer u.stop()
+	u.level(ledger.SupportedLevel)
+	u.run("kill-switch clear --all")
 	u.reads(readAbout(t, level7))
 	u.writes()
 }
 
-// startFinalized runs a directory of the unfinalized cluster, and raises it to the current level.
-func startFinalized(t *testing.T, dir, files string) *user {
+// startUnfinalized runs a directory of the unfinalized cluster.
+func startUnfinalized(t *testing.T, dir, files string) *user {
 	t.Helper()
 	renew(t, dir)
-	u := &user{start(t, dir, resumeClock(t, level8Unfinalized)), cli{bin: currentBinary(t), files: files}}
-	u.finalize()
-	return u
+	return &user{start(t, dir, resumeClock(t, level8Unfinalized)), cli{bin: currentBinary(t), files: files}}
 }
 
 // ack is a node's answer to one event.
