@@ -103,6 +103,7 @@ func testContinue(t *testing.T, bin, release, mode string) {
 		}
 		if mode == "restored" {
 			u.run("kill-switch clear --all")
+			u.run("kill-switch clear --all $IN_PRUNED")
 		}
 		if mode != "opened" {
 			active = ledger.SupportedLevel
@@ -113,7 +114,7 @@ func testContinue(t *testing.T, bin, release, mode string) {
 		u.writes()
 		u.continueApproval()
 		u.continueTokens()
-		u.continueBilling()
+		u.continueBilling(mode == "restored")
 		if release == level3 {
 			u.continueOversight(mode == "restored")
 			u.continueCalls()
@@ -387,7 +388,7 @@ func (u *user) continueTokens() {
 	u.call("revoked.read-token", "GET", "/invoices", "", http.StatusNotFound)
 }
 
-func (u *user) continueBilling() {
+func (u *user) continueBilling(restored bool) {
 	const inputs = " --log next.creto-complete --book prices.yaml"
 	u.run("invoice pay INV-000001")
 	u.expect("invoice list INV-000001", "state", "paid")
@@ -395,7 +396,13 @@ func (u *user) continueBilling() {
 	u.run("ledger export --payloads $THIS_MONTH --out next.creto-complete")
 	// The first invoice took the fee, the included calls and 12 of the wallet's 20 EUR.
 	u.expect("invoice make --customer $CUSTOMER --interim --tax none --out next.json"+inputs, "total", "22.00")
-	u.expect("invoice issue next.json", "number", "INV-000002")
+	want := regexp.MustCompile(`^INV-000002$`)
+	if restored {
+		want = regexp.MustCompile(`^INV-\w{6}-000001$`)
+	}
+	if number := u.run("invoice issue next.json -q"); !want.MatchString(number) {
+		u.t.Errorf("got the invoice number %s, want %s", number, want)
+	}
 	u.expect("invoice verify next.json"+inputs, "state", "issued")
 }
 

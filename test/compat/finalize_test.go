@@ -9,7 +9,6 @@ import (
 	"testing"
 
 	"github.com/creto-systems/creto/ledger"
-	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	"github.com/creto-systems/creto/test/invariants"
@@ -129,14 +128,13 @@ func TestSetupFinalizesOnlyOnRequest(t *testing.T) {
 	s.run("authority", "budget get engineering -o json", `"limit": "500\.00"`)
 }
 
-// TestSetupFinalizesRestoredCluster restores a backup from below the level that is served. Without
-// --finalize, setup goes to that level and no further.
+// TestSetupFinalizesRestoredCluster restores a backup from below the level that is served.
 func TestSetupFinalizesRestoredCluster(t *testing.T) {
 	lane.E2E(t)
 	startMocks(t)
 	s := openSite(t, level7Setup)
-	s.restore("newest", "The cluster is at feature level 7, and this version serves clients from level 8")
+	s.restore("newest", "A restore has stopped all agents")
 	s.writeKeys()
-	s.awaitLevel(level.MinServed)
+	s.awaitLevel(ledger.SupportedLevel)
 	s.run("authority", "quota get customer:globex --meter pages -o json", `"limit": "?10\b`)
 }

@@ -105,6 +105,7 @@ func TestRestore(t *testing.T) {
 		restored, old, err := c.Restore(t.Context(), o, backup, keyring, kek, tenant.Tenant)
 		check(t, err)
 		t.Cleanup(restored.Close)
+		check(t, old.Resume(t.Context()))
 		tenant, err := messagingtest.NewTenant(t.Context(), restored, old, t.TempDir())
 		check(t, err)
 		senders[i].reconnect(t, tenant)
