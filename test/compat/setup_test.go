@@ -44,7 +44,9 @@ func testSetupCluster(t *testing.T, release string) {
 	const renewal = "renew the workload fixer" // its delegation lasted a year
 	if s.level >= level.MinServed {
 		s.awaitGateway()
-		s.run("", "setup creto.yaml --yes", renewal)
+		s.run("", "setup creto.yaml --yes", renewal, "restarts its node") // without continuous_backups
+		stop = s.adoptDefaults(stop)
+		s.awaitGateway()
 		s.operate(budget, "600")
 		budget = "600"
 		s.continueTeams("opened")
