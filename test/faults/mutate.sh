@@ -218,7 +218,7 @@ mutation open-leaves-are-pruned ./ledger 'TestOpenLeavesAreNotPruned' ledger/pru
 mutation cited-signatures-are-pruned ./ledger 'TestPruningDoesNotDependOnBatches' ledger/prune.go \
 	'		case n <= c.n:' '		case n <= c.n || c.n > 0:'
 mutation pruning-shares-a-batch ./ledger 'TestPruningDoesNotDependOnBatches' ledger/command.go \
-	'CommandType(data[4]) >= CommandPrune' 'CommandType(data[4]) > CommandDispute'
+	't >= CommandPrune' 't > CommandDispute'
 mutation pruned-events-are-taken-again ./ledger 'TestRetentionPrunesAPrefix' ledger/events.go \
 	'		case tooOld(v, ev, at.Time):' '		case tooOld(v, ev, at.Time) && a.genesis.Test:'
 mutation erased-keys-come-back ./ledger 'TestKEKIsRotated' ledger/kekrotate.go \
