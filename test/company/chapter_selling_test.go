@@ -68,22 +68,23 @@ func serviceIsSold(t *testing.T, c *company) {
 
 	to := time.Now().UTC().Format(time.RFC3339Nano)
 	admin.creto(t, append(invoice, "--to", to, "--interim", "--tax", "VAT=19", "--out", "initech.json")...)
-	admin.change(t, "invoice issue initech.json", "|Total|64.26 USD|")
+	const number = `(INV-[\w-]+)` // it has a suffix after the restore
+	first := find(t, admin.change(t, "invoice issue initech.json", "|Total|64.26 USD|"), number)
 	customer := c.newShell("initech")
 	admin.creto(t, "invoice", "download", "initech.json", "--out", customer.home)
 	admin.creto(t, "logout")
 	customer.write(t, "trust.txt", readFile(t, c.operator.path("cluster/trust.txt")))
-	report := customer.creto(t, "invoice", "verify", "INV-000001.json", "--trust", "trust.txt")
+	report := customer.creto(t, "invoice", "verify", first+".json", "--trust", "trust.txt")
 	find(t, report, `(?s)\nnet +54\.00\ntotal +64\.26\n.*\nverdict +pass\n`)
 
 	// The second scan was a mistake. The next invoice refunds it, and the customer can check that too.
 	admin.loginAs(t, "tenant-admin")
 	admin.change(t, "usage reverse "+wrong+" --reason mistake")
 	admin.creto(t, append(invoice, "--to", time.Now().UTC().Format(time.RFC3339Nano), "--out", "refund.json")...)
-	admin.change(t, "invoice issue refund.json", "reversed usage of INV-000001|-5.00 USD|")
+	second := find(t, admin.change(t, "invoice issue refund.json", "reversed usage of "+first+"|-5.00 USD|"), number)
 	admin.creto(t, "invoice", "download", "refund.json", "--out", customer.home)
 	admin.creto(t, "logout")
-	find(t, customer.creto(t, "invoice", "verify", "INV-000002.json", "--trust", "trust.txt"), `(?s)\nnet +-5\.00\ntotal +-5\.95\n.*\nverdict +pass\n`)
+	find(t, customer.creto(t, "invoice", "verify", second+".json", "--trust", "trust.txt"), `(?s)\nnet +-5\.00\ntotal +-5\.95\n.*\nverdict +pass\n`)
 }
 
 // publishSellingPrices activates a book that does not state its kind yet. The admin proposes it, and

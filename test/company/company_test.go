@@ -67,8 +67,8 @@ var chapters = []chapter{
 	{name: "ways around the rule", story: waysAroundTheRule, needs: []string{"an admin's commands"}},
 	{name: "a service is sold", story: serviceIsSold, needs: []string{"every team"}},
 	{name: "amounts with units", story: amountsWithUnits},
-	{name: "a leaked reservation", story: leakedReservation},
 	{name: "supplied data", story: suppliedData},
+	{name: "a leaked reservation", story: leakedReservation},
 	{name: "weakening is announced", story: weakeningIsAnnounced},
 	{name: "a hook stops working", story: hookStopsWorking, leaves: missingHook},
 	{name: "the control record", story: controlRecord, leaves: missingHook, needs: []string{
