@@ -11,7 +11,7 @@ import (
 	"github.com/creto-systems/creto/cli/exit"
 )
 
-// Usage without a price holds an invoice up before anybody is asked to issue it, and what is taken back of an earlier period does not.
+// Usage without a price holds an invoice up before anybody is asked to issue it, also if its amount is negative.
 func TestUnpricedInvoiceIsNotIssued(t *testing.T) {
 	disk := invoice.Unknown{Meter: "disk", Of: map[string]string{"region": "eu", "class": "cold"}, Units: "3", Events: 1}
 	back := invoice.Unknown{Meter: "disk", Units: "-3", Events: 1}
@@ -20,11 +20,11 @@ func TestUnpricedInvoiceIsNotIssued(t *testing.T) {
 		name     string
 		unpriced []invoice.Unknown
 		flags    []string
-		want     string // "" = neither refused nor mentioned
+		want     string
 	}{
-		{"unpriced", []invoice.Unknown{back, disk}, nil, refusal},
+		{"unpriced", []invoice.Unknown{disk}, nil, refusal},
 		{"left out on purpose", []invoice.Unknown{disk}, []string{"--leave-unpriced"}, said},
-		{"taken back", []invoice.Unknown{back}, nil, ""},
+		{"negative", []invoice.Unknown{back}, nil, "no later invoice would bill it: -3 of disk\n"},
 	} {
 		var inv invoice.Invoice
 		if err := json.Unmarshal([]byte(emptyInvoice()), &inv); err != nil {
@@ -40,7 +40,7 @@ func TestUnpricedInvoiceIsNotIssued(t *testing.T) {
 			t.Fatal(err)
 		}
 		code, out, text := runApp(t, nil, append([]string{"invoice", "issue", path}, tt.flags...)...)
-		if code != exit.Local || out != "" || !strings.Contains(text, tt.want) || strings.Contains(text, "disk") != (tt.want != "") {
+		if code != exit.Local || out != "" || !strings.Contains(text, tt.want) {
 			t.Errorf("%s: got %d, stdout %q, stderr %q, want %q", tt.name, code, out, text, tt.want)
 		}
 	}
