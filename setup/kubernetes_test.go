@@ -25,6 +25,7 @@ func TestKubernetesSecrets(t *testing.T) {
 	s.edit("["+s.host(0), "["+pod+wrong)
 	s.run(`line 2.*write a-1\.a-peers\.b\.svc`)
 	s.edit(wrong, "")
+	s.edit("admins:", "backups: none\nadmins:")
 	s.run("kubectl apply", "helm upgrade --install -n b", succeeds)
 	manifests("kubernetes/a-0-seed.json kubernetes/a-settings.json")
 

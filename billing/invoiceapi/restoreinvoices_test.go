@@ -97,7 +97,7 @@ func (s *seller) step(n int) {
 		number := s.invoices[len(s.invoices)-1-pick%min(3, len(s.invoices))].Details.Number
 		if action > 5 { // the invoice's state may refuse these
 			s.Submit(s.Event(s.Authority, []string{kind.InvoicePay, kind.InvoiceDispute, kind.InvoiceVoid}[action-6], kind.MoveBody{Number: number, Reason: "asked"}))
-		} else if r := s.Submit(s.Event(s.Authority, kind.InvoiceCredit, kind.CreditNoteBody{Invoice: number, Amount: 150, Reason: "goodwill"}))[0]; r.Outcome.Accepted() {
+		} else if r := s.Submit(s.Event(s.Authority, kind.InvoiceCredit, kind.CreditNoteBody{Invoice: number, Amount: 150, Reason: "goodwill: outage"}))[0]; r.Outcome.Accepted() {
 			s.takeNumber(must(kind.DecodeNumbered(r.Detail))(s.t).Number)
 		}
 	default:
@@ -147,7 +147,7 @@ func TestInvoicesEqualThoseWithoutTheDisaster(t *testing.T) {
 				s.send(s.event(s.shop, fmt.Sprint("unknown ", n), s.acme, 1000))
 				if len(s.invoices) > 0 {
 					number := s.invoices[0].Details.Number
-					if r := s.Submit(s.Event(s.Authority, kind.InvoiceCredit, kind.CreditNoteBody{Invoice: number, Amount: 1, Reason: "unknown"}))[0]; r.Outcome.Accepted() {
+					if r := s.Submit(s.Event(s.Authority, kind.InvoiceCredit, kind.CreditNoteBody{Invoice: number, Amount: 1, Reason: "goodwill: unknown"}))[0]; r.Outcome.Accepted() {
 						s.takeNumber(must(kind.DecodeNumbered(r.Detail))(t).Number)
 					}
 				}

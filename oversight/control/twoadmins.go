@@ -58,6 +58,7 @@ var protectedPhrases = map[string]string{
 	kind.Publish:                  "published a policy",
 	"quota.account.move":          "moved the account SUBJECT",
 	KindRename:                    "renamed the account SUBJECT",
+	"restore.review":              "ended the review of a restore",
 	"sandbox.template":            "set the sandbox template NAME",
 	kind.SetTeam:                  "set the team SUBJECT",
 	"token.create":                "created a token for SUBJECT",

@@ -32,6 +32,7 @@ var Breaks = []Break{
 	{Changelog: "`usage restore` and `invoice void --lost` are gone", Test: "TestCommandsAndFlags", Report: "creto usage restore: removed"},
 	{Changelog: "`usage restore` and `invoice void --lost` are gone", Test: "TestCommandsAndFlags", Report: "creto invoice void --lost: removed"},
 	{Changelog: "A restore finalizes to the highest level, and always stops all agents.", Test: "TestCommandsAndFlags", Report: "creto restore prepare --stop-agents: removed"},
+	{Changelog: "`creto recover prepare --stop-agents` is gone", Test: "TestCommandsAndFlags", Report: "creto recover prepare --stop-agents: removed"},
 	{Changelog: "`creto quota renumber` is gone", Test: "TestCommandsAndFlags", Report: "creto quota renumber: removed"},
 	{
 		Changelog: "To verify such an invoice with `--log`, repeat `--book`.",
