@@ -85,6 +85,7 @@ var withoutGenerator = map[string][]string{
 	"it only changes who can send a request, which admins still confirm":                  {"change.settings"},
 	"only a key's holder or the authority can replace the key, so it has no new holder":   {registry.KindRotate},
 	"it only confirms what a registrar made, and the steps have no registrar":             {registry.KindConfirm},
+	"it only ends the pause after a restore, and the steps have no restore":               {"restore.review"},
 	"it only routes notices": {"channel.set", "channel.remove"},
 	"it only removes old records": {
 		"admin.retention.set", "admin.erase.subject", "admin.hold.release", registry.KindErase,
