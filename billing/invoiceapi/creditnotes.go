@@ -70,3 +70,28 @@ func (r *restater) increasedBy(x *stretch) []*cretov1.Invoice {
 	})
 	return slices.DeleteFunc(slices.Clone(r.issued), func(record *cretov1.Invoice) bool { return !increased[r.docs[record.GetNumber()]] })
 }
+
+// touchCredited marks the stretches that the last invoice has refunded without knowing of a credit
+// note for their usage. That happens if the note is issued between a draft and its issue.
+func (r *restater) touchCredited(ctx context.Context, list []*stretch, last *cretov1.Invoice, known uint64) error {
+	doc := r.docs[last.GetNumber()]
+	if doc == nil {
+		return nil
+	}
+	for _, x := range list {
+		refunds := func(y invoice.Restatement) bool {
+			return y.Invoice == x.record.GetNumber() && !y.Left && y.Difference().Sign() < 0
+		}
+		if !slices.ContainsFunc(doc.Terms.Restated, refunds) {
+			continue
+		}
+		notes, err := r.creditNotes(ctx, x.record)
+		if err != nil {
+			return err
+		}
+		if slices.ContainsFunc(notes, func(note *cretov1.CreditNote) bool { return note.GetIndex() >= known }) {
+			x.touch(causeCreditNote)
+		}
+	}
+	return nil
+}

@@ -123,6 +123,50 @@ func TestCreditNotesAndReversals(t *testing.T) {
 	}
 }
 
+func TestCreditNoteBetweenADraftAndItsIssueRefundsOnce(t *testing.T) {
+	w, who, event := newBilled(t)
+	w.reverse(event, "twice")
+	w.goToDay(time.March, 2)
+	draft := w.preview(who, "2026-02")
+	w.do(kind.InvoiceCredit, kind.CreditNoteBody{Invoice: "INV-000001", Amount: 357, Reason: invoicing.UsageRefund + "twice"})
+	must(w.issueEvent(t.Context(), must(must(invoicing.IssueRequest{Invoice: draft}.Body())(t).Encode())(t), invoicing.Pack(draft)))(t)
+	w.goToDay(time.April, 2)
+	wantLines(t, w.wantNet(who, "2026-03", "3.00"), "credit note of INV-000001: 3.00")
+	w.goToDay(time.May, 2)
+	w.wantNet(who, "2026-04", "0.00")
+}
+
+// checkUsageRefund returns why January's invoice cannot get a credit note for usage.
+func (w *world) checkUsageRefund() error {
+	return w.service.withSession(w.T.Context(), w.Tenant[:], nil, func(s *session) error {
+		cretov1.RegisterInvoiceServiceServer(s.client, w.service)
+		return invoicing.CheckUsageRefund(w.T.Context(), s.client, w.Tenant, must(s.record(w.T.Context(), "INV-000001"))(w.T))
+	})
+}
+
+func TestCreditNoteCannotRepeatARefund(t *testing.T) {
+	for name, options := range map[string][]func(*cretov1.InvoiceOptions){"refunded": nil, "left": {leaveEarlier}} {
+		w, who, event := newBilled(t)
+		w.reverse(event, "twice")
+		if err := w.checkUsageRefund(); err != nil {
+			t.Errorf("%s: before the next invoice: %v", name, err)
+		}
+		w.goToDay(time.March, 2)
+		next, _ := w.bill(who, "2026-02", options...)
+		if err := w.checkUsageRefund(); err == nil || !strings.Contains(err.Error(), "INV-000002 has already corrected") {
+			t.Errorf("%s: got %v, want a refusal", name, err)
+		}
+		w.void(next)
+		if err := w.checkUsageRefund(); err != nil {
+			t.Errorf("%s: after the next invoice was voided: %v", name, err)
+		}
+	}
+	w, _, _ := newBilled(t, kind.FundBody{Type: kind.Wallet, Amount: 1000})
+	if err := w.checkUsageRefund(); err == nil || !strings.Contains(err.Error(), `wallet "credit" has paid`) {
+		t.Errorf("got %v, want a refusal that names the wallet", err)
+	}
+}
+
 func (w *world) wantStopped(who nhi.ID, period, why string) {
 	w.T.Helper()
 	if _, err := w.service.IssueInvoice(w.T.Context(), w.request(who, period)); err == nil || !strings.Contains(err.Error(), why) {

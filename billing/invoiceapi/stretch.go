@@ -44,6 +44,7 @@ const (
 	causeReversal     = "reversed usage"
 	causeSubscription = "subscription change"
 	causeAssignment   = "reassigned usage"
+	causeCreditNote   = "credit note"
 )
 
 func (x *stretch) continues() bool { return x.period < x.from }
@@ -253,10 +254,13 @@ func (r *restater) touch(ctx context.Context, list []*stretch) error {
 		}
 		for _, t := range r.reversals {
 			if t.index >= known.reversals && t.used == 0 && t.target < record.GetEndIndex() && r.mayHavePaid(t) {
-				r.warn(invoicing.Notice, "reversed leaf %d has been pruned or lost; if it was this customer's usage, refund it with `creto invoice credit --usage`", t.target)
+				r.warn(invoicing.Notice, "reversed leaf %d has been pruned or lost; if it was this customer's usage, refund it with `creto invoice credit --goodwill`", t.target)
 			}
 		}
 		if err := r.touchLate(ctx, list, last, known.reversals); err != nil {
+			return err
+		}
+		if err := r.touchCredited(ctx, list, record, known.invoices); err != nil {
 			return err
 		}
 		// Usage that was too old for its month is billed in that of the restore instead.

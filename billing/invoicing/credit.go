@@ -3,11 +3,16 @@ package invoicing
 import (
 	"context"
 	"fmt"
+	"slices"
+	"strings"
 	"time"
 
 	"google.golang.org/grpc"
 
+	"github.com/creto-systems/creto/billing/invoice"
 	"github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/nhi"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
 
@@ -46,6 +51,11 @@ func Credit(ctx context.Context, conn grpc.ClientConnInterface, signer Submitter
 		return nil, newError(ExcessCredit, "%s exceeds the invoice's uncredited amount: %s of %s %s",
 			req.Amount, FormatMoney(left, currency), FormatMoney(total, currency), currency)
 	}
+	if strings.HasPrefix(req.Reason, UsageRefund) {
+		if err := CheckUsageRefund(ctx, conn, signer.Tenant(), record); err != nil {
+			return nil, err
+		}
+	}
 	body, err := b.Encode()
 	if err != nil {
 		return nil, newError(Invalid, "%w", err)
@@ -59,4 +69,43 @@ func Credit(ctx context.Context, conn grpc.ClientConnInterface, signer Submitter
 		return nil, fmt.Errorf("decode response: %w", err)
 	}
 	return &CreditNote{n.Number, FormatMoney(b.Amount, currency), b.Reason, r.Time}, nil
+}
+
+// CheckUsageRefund fails if a credit note for an invoice's usage could refund it a second time: a
+// wallet or contract has paid for some of it and would get that back, or a later invoice has corrected it.
+func CheckUsageRefund(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID, record *cretov1.Invoice) error {
+	all, err := listInvoices(ctx, conn, tenant, nhi.ID(record.GetCustomer()))
+	if err != nil {
+		return err
+	}
+	for _, other := range all {
+		if other.GetIssuedIndex() < record.GetIssuedIndex() || other.GetState() == "void" {
+			continue
+		}
+		doc, _, err := FetchDocument(ctx, conn, tenant, other.GetNumber())
+		if creto.NotFound(err) { // no invoice refunds a month without these documents
+			continue
+		}
+		if err != nil {
+			return err
+		}
+		if other.GetNumber() != record.GetNumber() {
+			if corrects(doc, record.GetNumber()) {
+				return newError(RefundedElsewhere, "invoice %s has already corrected the amount of %s", other.GetNumber(), record.GetNumber())
+			}
+			continue
+		}
+		for _, b := range doc.Balances {
+			if !b.Drawn.IsZero() {
+				return newError(RefundedElsewhere, "%s %q has paid for usage of %s, and gets that back if the usage is reversed", b.Type, b.Name, record.GetNumber())
+			}
+		}
+	}
+	return nil
+}
+
+// corrects reports whether an invoice has a line for the time of an earlier one.
+func corrects(inv *invoice.Invoice, number string) bool {
+	return slices.ContainsFunc(restatements(inv), func(r invoice.Restatement) bool { return r.Invoice == number }) ||
+		slices.ContainsFunc(Fees(inv), func(f invoice.Fee) bool { return CorrectedInvoice(f) == number })
 }

@@ -40,6 +40,7 @@ const (
 	Ceiling                           // some usage has only a generated ceiling as its price
 	UnknownTax                        // the rates of the customer's last invoice cannot be read
 	AlreadyCredited                   // a credit note may have paid a refund that is due
+	RefundedElsewhere                 // a credit note for usage could repeat a refund
 )
 
 // Codes used only for warnings.
@@ -63,6 +64,7 @@ var codeNames = map[Code]string{
 	RecordMismatch: "record_mismatch", FundMismatch: "fund_mismatch", TermsMismatch: "terms_mismatch", BadEvidence: "bad_evidence",
 	NoBook: "no_book", Pruned: "pruned", NeedsHistory: "needs_history", NoDocument: "no_document", EstimatedPrice: "estimated_price",
 	Notice: "notice", NoPayer: "no_payer", BookNotInForce: "book_not_in_force", AlreadyCredited: "already_credited",
+	RefundedElsewhere:   "refunded_elsewhere",
 	UncheckedAdjustment: "unchecked_adjustment", Ceiling: "ceiling",
 	MissingGlyph: "missing_glyph", WrongIncluded: "wrong_included_units", UncheckedIncluded: "unchecked_included_units",
 	ArchiveLoss: "archive_loss", WrongAdjustment: "wrong_adjustment", UnknownTax: "unknown_tax",

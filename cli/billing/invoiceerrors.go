@@ -87,6 +87,10 @@ var invoiceHints = map[invoicing.Code][]string{
 		"if the note was not the whole refund, pay the rest with `creto invoice credit --goodwill`",
 		"--leave-reversed also leaves other changes to earlier months; the draft has them in terms.restated, and --add bills them",
 	},
+	invoicing.RefundedElsewhere: {
+		"reverse the wrong usage with `creto usage reverse`; the customer's next invoice then refunds it",
+		"to refund something that no invoice does, pass --goodwill",
+	},
 	invoicing.UncheckedAdjustment: {adjustHint},
 	invoicing.WrongIncluded: {
 		"the issuer corrects it with `creto invoice void NUMBER --reason TEXT`, and bills the period again with `creto invoice run --period MONTH --issue`",
@@ -105,7 +109,7 @@ func invoiceError(err error) error {
 	switch e.Code {
 	case invoicing.AmountMismatch, invoicing.MeterMismatch, invoicing.RecordMismatch, invoicing.FundMismatch, invoicing.TermsMismatch, invoicing.BadEvidence:
 		f.Code = exit.Malformed
-	case invoicing.ExcessCredit:
+	case invoicing.ExcessCredit, invoicing.RefundedElsewhere:
 		f.Code = exit.Refused
 	case invoicing.WrongPeriod:
 		f.Hints = []string{"export the matching log: " + exportCommand(e.From, e.To)}

@@ -245,7 +245,7 @@ addition to any such refund. The note that "creto invoice rerate" prints needs n
 	}
 	c.Flags().StringVar(&b.Amount, "amount", "", "amount in the invoice's currency")
 	c.Flags().StringVar(&b.Reason, "reason", "", "reason; stored permanently, so omit personal data")
-	c.Flags().BoolVar(&usage, "usage", false, "the note refunds wrong usage or fees, which no later invoice has refunded yet")
+	c.Flags().BoolVar(&usage, "usage", false, "the note refunds wrong usage or fees, in place of a later invoice")
 	c.Flags().BoolVar(&goodwill, "goodwill", false, "the note is in addition to what later invoices refund")
 	c.MarkFlagsMutuallyExclusive("usage", "goodwill")
 	c.Flags().StringVar(&b.Series, "series", "", "number prefix (default "+kind.CreditSeries+")")
