@@ -9,9 +9,10 @@ import (
 
 // The steps of an item whose invoice has several price books.
 const (
-	StepEarlierVersions = "priced by earlier versions"
+	StepEarlierVersions = "less the units of earlier versions, which are billed above"
 	StepOtherVersions   = "share of other versions"
 	StepOtherTimes      = "share of other times"
+	StepUnchargedDays   = "days without the plan"
 )
 
 // lot is the usage that one version of a charge prices, with its cost.
@@ -21,7 +22,6 @@ type lot struct {
 	content   *price.Book
 	bill      price.Bill
 	recurring bool
-	bounded   *price.Charge // the charge with the minimum that is due, if the lot is of a version
 }
 
 // add appends a bill to the lot's.
@@ -81,13 +81,15 @@ func (d *Draft) dueIn(inv *Invoice, p Period, eras ...era) (map[*price.Charge]*c
 type chargeKey struct{ book, charge string }
 
 // versionLots prices each version's usage. A charge's commitment, minimum and maximum apply once, to the
-// sum of its versions, as the last of them states.
+// sum of its versions.
 func (d *Draft) versionLots(inv *Invoice, p Period) (list []*lot, err error) {
-	sums, last := make(map[chargeKey]price.Decimal), make(map[chargeKey]*lot)
+	totals, bookTime := make(map[chargeKey]*chargeTotal), make(map[string]int64)
 	for _, v := range d.versions {
-		if v.schedule.duration(p.To.UnixNano()) == 0 { // it starts after the part that was billed before
+		duration := v.schedule.duration(p.To.UnixNano())
+		if duration == 0 { // it starts after the part that was billed before
 			continue
 		}
+		bookTime[v.book.ID] += duration
 		u, err := v.usageByEra(inv, p)
 		if err != nil {
 			return nil, err
@@ -95,7 +97,7 @@ func (d *Draft) versionLots(inv *Invoice, p Period) (list []*lot, err error) {
 		for i := range v.book.Charges {
 			c := &v.book.Charges[i]
 			key := chargeKey{v.book.ID, c.ID}
-			continued := last[key] != nil
+			continued := totals[key] != nil
 			if u.own[c] == nil && !continued {
 				continue
 			}
@@ -103,17 +105,20 @@ func (d *Draft) versionLots(inv *Invoice, p Period) (list []*lot, err error) {
 			if err != nil {
 				return nil, err
 			}
-			l.bounded = v.schedule.prorated(c)
-			list, sums[key], last[key] = append(list, l), sums[key].Add(l.bill.Exact), l
+			if !continued {
+				totals[key] = new(chargeTotal)
+			}
+			if err := totals[key].add(l, v.schedule, duration); err != nil {
+				return nil, err
+			}
+			list = append(list, l)
 		}
 	}
 	for _, l := range list {
-		if key := (chargeKey{l.book.ID, l.charge.ID}); last[key] == l {
-			bound, err := l.content.Bound(l.bounded, sums[key], l.moment)
-			if err != nil {
+		if total := totals[chargeKey{l.book.ID, l.charge.ID}]; total.last == l {
+			if err := total.bound(bookTime[l.book.ID]); err != nil {
 				return nil, err
 			}
-			l.add(bound)
 		}
 	}
 	return list, nil

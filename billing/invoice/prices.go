@@ -26,7 +26,8 @@ type Pricing struct {
 	Trial bool `json:"trial,omitempty"`
 	// Canceled says that the customer no longer has a subscription, so recurring meters are not billed.
 	Canceled bool `json:"canceled,omitempty"`
-	// Days of Of are the share of the period for which the book's minimums are due. Without Of, they are due in full.
+	// Days of Of are the share of the period for which the book's minimums, true-ups and fixed fees are due.
+	// Without Of, they are due in full.
 	Days int `json:"days,omitempty"`
 	Of   int `json:"of,omitempty"`
 

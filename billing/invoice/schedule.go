@@ -149,15 +149,10 @@ func (s *schedule) isFree(k groupKey, m *meterOf, ns int64) bool {
 	return s != nil && !m.lasts() && s.prices[s.at(k, ns)].Trial
 }
 
-// prorated returns a charge with the part of its minimum that is due.
-func (s *schedule) prorated(c *price.Charge) *price.Charge {
+// unchargedPart returns the part of a monthly amount for the days on which no plan with the book is charged.
+func (s *schedule) unchargedPart(amount price.Decimal) price.Decimal {
 	p := s.prices[slices.IndexFunc(s.prices, func(p Pricing) bool { return p.Book == s.own })]
-	if c.Minimum == nil || p.Of == 0 {
-		return c
-	}
-	part := *c
-	part.Minimum = new(c.Minimum.Mul(price.Int(int64(p.Days))).QuoRound(price.Int(int64(p.Of)), sharePlaces, price.HalfUp))
-	return &part
+	return rest(amount, price.Int(int64(p.Days)), price.Int(int64(p.Of)))
 }
 
 func (s *schedule) sum(until int64, counts func(pricedTime) bool) (ns int64) {

@@ -96,7 +96,8 @@ func TestBackdatedSubscriptionIsSettled(t *testing.T) {
 	}
 }
 
-// A plan with a price book makes the book's fixed price of 7 EUR due, and has a fee of 31 EUR.
+// A plan with a price book makes the book's fixed price of 7 EUR due, and has a fee of 31 EUR. Only an invoice
+// of release 0.8 has the whole fixed price for 29 of January's days.
 func TestBackdatedSubscriptionOwesFeesAndFixedPrices(t *testing.T) {
 	for _, interim := range []bool{false, true} {
 		t.Run(fmt.Sprint("interim ", interim), func(t *testing.T) {
@@ -114,14 +115,14 @@ func TestBackdatedSubscriptionOwesFeesAndFixedPrices(t *testing.T) {
 					w.wantNet(who, "", "3.00", book, interimUntil(time.January, 10))
 					w.backdate(who, "fixed", day(time.January, 3))
 					w.goToDay(time.February, 2)
-					w.wantNet(who, "2026-01", "38.00", book)
+					w.wantNet(who, "2026-01", []string{"37.55", "37.55", "38.00"}[len(recorded)], book)
 					return
 				}
 				w.goToDay(time.February, 2)
 				w.wantNet(who, "2026-01", "3.00", book)
 				w.backdate(who, "fixed", day(time.January, 3))
 				w.goToDay(time.March, 2)
-				w.wantNet(who, "2026-02", "76.00", book)
+				w.wantNet(who, "2026-02", []string{"75.55", "76.00", "76.00"}[len(recorded)], book)
 			})
 		})
 	}

@@ -1,6 +1,7 @@
 package invoiceapi
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -156,6 +157,30 @@ func TestMinimumIsDueForThePaidDays(t *testing.T) {
 	w.use(acme, "tokens", 3)
 	w.Now = day(6, 2)
 	w.wantVerified(w.issue(acme, "2026-05"), "3.00")
+}
+
+func TestUpgradeProratesMonthlyAmounts(t *testing.T) {
+	for _, charge := range []string{
+		"tiers: [{flat: %d}]", "advance: true, tiers: [{flat: %d}]", "tiers: [{price: 1}], minimum: %d", "tiers: [{price: 1}], commitment: {amount: %d, true_up: true}",
+	} {
+		for _, interim := range []bool{false, true} {
+			w := newWorld(t)
+			acme := w.addCustomer("acme")
+			small, large := w.sell("small", 1, "meter: tokens, "+fmt.Sprintf(charge, 100)), w.sell("large", 1, "meter: tokens, "+fmt.Sprintf(charge, 200))
+			w.movePlan(acme, small, kind.SubscriptionBody{Change: kind.ChangeNow})
+			w.Now = day(2, 2)
+			w.issue(acme, "2026-01")
+			want := price.Int(150)
+			if w.goToDay(time.February, 11); interim {
+				part, _ := w.bill(acme, "", interimUntil(time.February, 10))
+				want = want.Sub(number(part.Net))
+			}
+			w.Now = day(2, 14) + int64(10*time.Hour)
+			w.movePlan(acme, large, kind.SubscriptionBody{Change: kind.ChangeProrated})
+			w.Now = day(3, 2)
+			w.wantVerified(w.issue(acme, "2026-02"), want.Fixed(2))
+		}
+	}
 }
 
 func TestIdleWalletNeedsNoInvoice(t *testing.T) {

@@ -49,7 +49,7 @@ func (s *session) applyPlans(ctx context.Context, who nhi.ID, loc *time.Location
 	}
 	single := len(prices) == 0
 	if single {
-		if !stopsLevels && !hasMinimum(book) {
+		if !stopsLevels && !hasMonthlyAmount(book) {
 			return nil, nil
 		}
 		prices = []invoice.Pricing{{From: time.Unix(0, from).UTC(), Book: invoice.RefOf(book), Content: book}}
@@ -65,8 +65,8 @@ func (s *session) applyPlans(ctx context.Context, who nhi.ID, loc *time.Location
 	return prices, nil
 }
 
-func hasMinimum(b *price.Book) bool {
-	return slices.ContainsFunc(b.Charges, func(c price.Charge) bool { return c.Minimum != nil })
+func hasMonthlyAmount(b *price.Book) bool {
+	return slices.ContainsFunc(b.Charges, func(c price.Charge) bool { return c.HasMonthlyAmount() })
 }
 
 // isCanceled reports whether the customer has had a subscription before a time, and has none then.
@@ -140,14 +140,14 @@ func (c *subscriber) setStanding(prices []invoice.Pricing, i int, stopsLevels bo
 	}
 }
 
-// setDays notes on how many days of the period a plan with each book is charged, if the book has a minimum,
-// a plan names it, and those are not all days.
+// setDays notes on how many days of the period a plan with each book is charged, if the book has a monthly
+// amount, a plan names it, and those are not all days.
 func (c *subscriber) setDays(prices []invoice.Pricing) {
 	var charged map[string]int
 	var all int
 	for i := range prices {
 		p := &prices[i]
-		if p.Days, p.Of = 0, 0; !hasMinimum(p.Content) || !slices.ContainsFunc(c.tenures, func(t tenure) bool { return t.book == p.Book.ID }) {
+		if p.Days, p.Of = 0, 0; !hasMonthlyAmount(p.Content) || !slices.ContainsFunc(c.tenures, func(t tenure) bool { return t.book == p.Book.ID }) {
 			continue
 		}
 		if charged == nil {

@@ -40,6 +40,10 @@ func TestVersionsWithinAMonth(t *testing.T) {
 	for name, c := range map[string]struct{ first, second, net string }{
 		"tiers continue":   {"meter: tokens, tiers: [{up_to: 15, price: 2}, {price: 1}]", "meter: tokens, tiers: [{up_to: 15, price: 4}, {price: 3}]", "55.00"},
 		"one minimum":      {"meter: tokens, tiers: [{price: 2}], minimum: 100", "meter: tokens, tiers: [{price: 1}], minimum: 100", "100.00"},
+		"higher minimum":   {"meter: tokens, tiers: [{price: 1}], minimum: 31", "meter: tokens, tiers: [{price: 1}], minimum: 62", "52.00"},
+		"new minimum":      {"meter: tokens, tiers: [{price: 1}]", "meter: tokens, tiers: [{price: 1}], minimum: 62", "42.00"},
+		"higher true-up":   {"meter: tokens, tiers: [{price: 1}], commitment: {amount: 31, true_up: true}", "meter: tokens, tiers: [{price: 1}], commitment: {amount: 62, true_up: true}", "52.00"},
+		"higher maximum":   {"meter: tokens, tiers: [{price: 9}], maximum: 31", "meter: tokens, tiers: [{price: 9}], maximum: 62", "52.00"},
 		"one maximum":      {"meter: tokens, tiers: [{price: 2}], maximum: 25", "meter: tokens, tiers: [{price: 1}], maximum: 25", "25.00"},
 		"one flat price":   {"meter: tokens, tiers: [{price: 2, flat: 7}]", "meter: tokens, tiers: [{price: 1, flat: 7}]", "37.00"},
 		"one package":      {"meter: tokens, tiers: [{price: 5, per: 100, packages: up}]", "meter: tokens, tiers: [{price: 6, per: 100, packages: up}]", "5.00"},

@@ -50,7 +50,7 @@ func acrossUpgrade(t *testing.T, test func(t *testing.T, recorded []json.RawMess
 
 // nextRecorded returns the recorded draft for a request, and the result that replaces it now. Both
 // must have the same total, unless the recorded one leaves a part of a refund to a credit note
-// or to the next invoice, or a month without an invoice unbilled.
+// or to the next invoice, or a month without an invoice unbilled, or does not prorate a fixed fee.
 func (w *world) nextRecorded(req *cretov1.InvoiceRequest) (*invoice.Invoice, *cretov1.InvoiceResult) {
 	w.T.Helper()
 	r := must(w.service.PreviewInvoice(w.T.Context(), req))(w.T)
@@ -61,7 +61,7 @@ func (w *world) nextRecorded(req *cretov1.InvoiceRequest) (*invoice.Invoice, *cr
 	})
 	current := w.parse(r, nil)
 	more := len(current.Terms.Reversed) > 0 || slices.ContainsFunc(current.Terms.Restated, func(x invoice.Restatement) bool { return x.Invoice == "" && x.Terms != nil })
-	if current.Total != inv.Total && !partial && !more {
+	if current.Total != inv.Total && !partial && !more && !strings.Contains(r.GetDocument(), invoice.StepUnchargedDays) {
 		w.T.Errorf("invoice from %s: got a total of %s, want the recorded %s", inv.From, current.Total, inv.Total)
 	}
 	return inv, r

@@ -36,3 +36,20 @@ func (r *rating) bound(total Decimal) (_ Decimal, err error) {
 	}
 	return total, nil
 }
+
+// IsFixedFee reports whether the charge costs the same whatever is used.
+func (c *Charge) IsFixedFee() bool { return c.fixed() && c.Event == nil }
+
+// HasMonthlyAmount reports whether the charge has an amount that is due for time and not for usage.
+func (c *Charge) HasMonthlyAmount() bool {
+	return c.IsFixedFee() || c.Minimum != nil || c.Commitment != nil && c.Commitment.TrueUp
+}
+
+// WithFloor returns the charge with a minimum in place of its own and of the true-up that Bound applies.
+func (c Charge) WithFloor(floor Decimal) *Charge {
+	if c.Minimum = &floor; c.Commitment != nil && !c.commitsEach() {
+		commitment := *c.Commitment
+		commitment.TrueUp, c.Commitment = false, &commitment
+	}
+	return &c
+}
