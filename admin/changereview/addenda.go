@@ -81,7 +81,7 @@ func (w *walker) invoice(b *meterkind.InvoiceBody, data []byte) error {
 	}
 	amount("Net", inv.Net)
 	for _, tax := range inv.Taxes {
-		amount(tax.Name+" "+tax.Percent+"%", tax.Amount)
+		amount(tax.Name+" "+tax.Percent+"%"+tax.Note(), tax.Amount)
 	}
 	details := inv.Details
 	details.Salt = "" // it is random

@@ -133,28 +133,6 @@ func (u Unknown) String() string {
 // Owed reports whether a price for the usage could change the total. Negative units would lower it.
 func (u Unknown) Owed() bool { return u.Units != "0" }
 
-// Tax is a percentage of the net amount.
-type Tax struct {
-	Name    string `json:"name"`
-	Percent string `json:"percent"`
-	Amount  string `json:"amount"`
-}
-
-// Tax sets the taxes on the net amount, and the total.
-func (inv *Invoice) Tax(b *price.Book, taxes []price.Tax) error {
-	total, err := price.ParseAmount(inv.Net)
-	if err != nil {
-		return err
-	}
-	inv.Taxes = nil
-	for i, amount := range b.Taxes(total, taxes) {
-		total = total.Add(amount)
-		inv.Taxes = append(inv.Taxes, Tax{taxes[i].Name, taxes[i].Percent.String(), b.Text(amount)})
-	}
-	inv.Total = b.Text(total)
-	return nil
-}
-
 // AmountDue returns the total less the customer's credit, or "" if the invoice uses none.
 func (inv *Invoice) AmountDue() string {
 	total, err := price.ParseAmount(inv.Total)

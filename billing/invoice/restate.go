@@ -24,13 +24,15 @@ type Restatement struct {
 
 	Owed   price.Decimal `json:"owed"`
 	Billed price.Decimal `json:"billed"` // by earlier invoices
-	// Credited is the part of the decrease that credit notes for usage have refunded.
+	// Credited is what credit notes for usage have refunded.
 	Credited price.Decimal `json:"credited,omitzero"`
 	// Unfunded is a change of credit that is money instead, because its fund has no room for it, less
 	// what wallets pay of an increase.
 	Unfunded price.Decimal `json:"unfunded,omitzero"`
 	// Left means that the issuer neither bills nor refunds the difference.
 	Left bool `json:"left,omitempty"`
+	// Taxed has the rates that apply to the difference. Without an invoice in it, the new invoice's apply.
+	Taxed Taxed `json:"taxed,omitzero"`
 
 	// The inputs and results of the computation. Without Terms, nothing was computed and Owed is 0.
 	Book     BookRef           `json:"book,omitzero"`

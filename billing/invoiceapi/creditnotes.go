@@ -11,8 +11,8 @@ import (
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
-// creditedUsage returns how much of a stretch's decrease its credit notes for usage have refunded. It
-// fails if the rest would be refunded although another note may have done that.
+// creditedUsage returns how much of a stretch its credit notes for usage have refunded, before tax. It
+// fails if more would be refunded although another note may have done that.
 func (r *restater) creditedUsage(ctx context.Context, x *stretch, y invoice.Restatement) (price.Decimal, error) {
 	notes, err := r.creditNotes(ctx, x.record)
 	if err != nil {
@@ -21,15 +21,14 @@ func (r *restater) creditedUsage(ctx context.Context, x *stretch, y invoice.Rest
 	var usage uint64
 	var doubtful []*cretov1.CreditNote
 	for _, note := range notes {
-		if strings.HasPrefix(note.GetReason(), invoicing.UsageRefund) {
+		if isForUsage(note) {
 			usage += note.GetAmount()
 		} else {
 			doubtful = append(doubtful, note)
 		}
 	}
 	if currency := x.record.GetCurrency(); usage > 0 {
-		net := number(x.doc.Net).Mul(price.Major(usage, currency)).QuoRound(price.Major(x.record.GetTotal(), currency), price.CurrencyPlaces(currency), price.HalfUp)
-		y.Credited = price.Min(net, price.Shortfall(x.own.net, y.Owed))
+		y.Credited = y.WithoutTax(price.Major(usage, currency), currency)
 	}
 	refund := y.Difference().Neg()
 	if refund.Sign() <= 0 || y.Left {
@@ -39,7 +38,7 @@ func (r *restater) creditedUsage(ctx context.Context, x *stretch, y invoice.Rest
 		if notes, err = r.creditNotes(ctx, record); err != nil {
 			return price.Decimal{}, err
 		}
-		doubtful = append(doubtful, notes...)
+		doubtful = append(doubtful, slices.DeleteFunc(notes, isForUsage)...)
 	}
 	if len(doubtful) == 0 {
 		return y.Credited, nil
@@ -49,6 +48,10 @@ func (r *restater) creditedUsage(ctx context.Context, x *stretch, y invoice.Rest
 		names = append(names, "credit note "+note.GetNumber())
 	}
 	return price.Decimal{}, problem(invoicing.AlreadyCredited, "it would refund %s before tax, of which %s may already have refunded a part or all", refund, strings.Join(names, " and "))
+}
+
+func isForUsage(note *cretov1.CreditNote) bool {
+	return strings.HasPrefix(note.GetReason(), invoicing.UsageRefund)
 }
 
 // creditNotes returns an invoice's credit notes, except those for goodwill. The invoice can be nil.

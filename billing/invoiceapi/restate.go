@@ -269,6 +269,9 @@ func (r *restater) restateOne(ctx context.Context, x *stretch, list []*stretch, 
 		return err
 	}
 	y.Billed = y.Billed.Add(x.own.net)
+	if y.Taxed, err = r.taxed(x); err != nil {
+		return err
+	}
 	moved := false
 	if inv != nil {
 		if x.doc == nil || invoicing.CheckNoGuess(x.doc, nil) == nil {

@@ -136,35 +136,81 @@ func TestCreditNoteBetweenADraftAndItsIssueRefundsOnce(t *testing.T) {
 	w.wantNet(who, "2026-04", "0.00")
 }
 
-// checkUsageRefund returns why January's invoice cannot get a credit note for usage.
-func (w *world) checkUsageRefund() error {
-	return w.service.withSession(w.T.Context(), w.Tenant[:], nil, func(s *session) error {
+// wantUsageRefund checks whether January's invoice can get a credit note for usage.
+func (w *world) wantUsageRefund(cents uint64, refusal string) {
+	w.T.Helper()
+	err := w.service.withSession(w.T.Context(), w.Tenant[:], nil, func(s *session) error {
 		cretov1.RegisterInvoiceServiceServer(s.client, w.service)
-		return invoicing.CheckUsageRefund(w.T.Context(), s.client, w.Tenant, must(s.record(w.T.Context(), "INV-000001"))(w.T))
+		return invoicing.CheckUsageRefund(w.T.Context(), s.client, w.Tenant, must(s.record(w.T.Context(), "INV-000001"))(w.T), cents)
 	})
+	if (err == nil) != (refusal == "") || err != nil && !strings.Contains(err.Error(), refusal) {
+		w.T.Errorf("a note of %d cents: got %v, want %q", cents, err, refusal)
+	}
 }
 
 func TestCreditNoteCannotRepeatARefund(t *testing.T) {
-	for name, options := range map[string][]func(*cretov1.InvoiceOptions){"refunded": nil, "left": {leaveEarlier}} {
+	for _, options := range [][]func(*cretov1.InvoiceOptions){nil, {leaveEarlier}} {
+		w, who, event := newBilled(t)
+		w.wantUsageRefund(1, "no refund is due")
+		w.reverse(event, "twice")
+		w.wantUsageRefund(357, "")
+		w.do(kind.InvoiceCredit, kind.CreditNoteBody{Invoice: "INV-000001", Amount: 119, Reason: invoicing.UsageRefund + "twice"})
+		w.wantUsageRefund(357, "only 2.38 EUR")
+		w.goToDay(time.March, 2)
+		w.bill(who, "2026-02", options...)
+		w.wantUsageRefund(238, "no refund is due")
+	}
+	w, _, event := newBilled(t, kind.FundBody{Type: kind.Wallet, Amount: 1000})
+	w.reverse(event, "twice")
+	w.wantUsageRefund(357, "no refund is due")
+}
+
+func TestLateUsageAfterACreditNoteIsBilled(t *testing.T) {
+	w, who, event := newBilled(t)
+	w.reverse(event, "twice")
+	w.do(kind.InvoiceCredit, kind.CreditNoteBody{Invoice: "INV-000001", Amount: 357, Reason: invoicing.UsageRefund + "twice"})
+	w.useAt(day(time.January, 31), who, "tokens", 20)
+	w.goToDay(time.March, 2)
+	w.wantNet(who, "2026-02", "1.00")
+	w.useAt(day(time.January, 31), who, "tokens", 10)
+	w.goToDay(time.April, 2)
+	w.wantNet(who, "2026-03", "0.50")
+}
+
+func TestRestatementKeepsTheTaxOfItsInvoice(t *testing.T) {
+	for percent, total := range map[string]string{"": "6.43", "7": "7.13", "19": "8.33"} { // 10 EUR with that tax, less 3.57
 		w, who, event := newBilled(t)
 		w.reverse(event, "twice")
-		if err := w.checkUsageRefund(); err != nil {
-			t.Errorf("%s: before the next invoice: %v", name, err)
-		}
+		w.use(who, "tokens", 200)
 		w.goToDay(time.March, 2)
-		next, _ := w.bill(who, "2026-02", options...)
-		if err := w.checkUsageRefund(); err == nil || !strings.Contains(err.Error(), "INV-000002 has already corrected") {
-			t.Errorf("%s: got %v, want a refusal", name, err)
+		inv := w.wantNet(who, "2026-02", "7.00", func(o *cretov1.InvoiceOptions) {
+			if o.Taxes[0].Percent = percent; percent == "" {
+				o.Taxes[0].Name = "none"
+			}
+		})
+		if w.wantVerified(inv, "7.00"); inv.Total != total {
+			t.Errorf("with tax %q: got the total %s, want %s", percent, inv.Total, total)
 		}
-		w.void(next)
-		if err := w.checkUsageRefund(); err != nil {
-			t.Errorf("%s: after the next invoice was voided: %v", name, err)
+		w.use(who, "tokens", 20)
+		w.goToDay(time.April, 2)
+		if next, _ := w.bill(who, "2026-03", func(o *cretov1.InvoiceOptions) { o.Taxes = nil }); len(next.Taxes) != min(1, len(percent)) {
+			t.Errorf("with tax %q: the next invoice has the taxes %v", percent, next.Taxes)
 		}
 	}
-	w, _, _ := newBilled(t, kind.FundBody{Type: kind.Wallet, Amount: 1000})
-	if err := w.checkUsageRefund(); err == nil || !strings.Contains(err.Error(), `wallet "credit" has paid`) {
-		t.Errorf("got %v, want a refusal that names the wallet", err)
+}
+
+func TestFirstInvoiceOfASellerWithTaxNeedsRates(t *testing.T) {
+	w, _, _ := newBilled(t)
+	who := w.addCustomer("new")
+	w.use(who, "tokens", 100)
+	req := w.request(who, "2026-02")
+	req.Options.Taxes = nil
+	w.parse(w.service.PreviewInvoice(t.Context(), req))
+	w.goToDay(time.March, 2)
+	if _, err := w.service.IssueInvoice(t.Context(), req); err == nil || !strings.Contains(err.Error(), "needs its tax rates") {
+		t.Errorf("got %v, want a refusal", err)
 	}
+	w.wantNet(who, "2026-02", "5.00")
 }
 
 func (w *world) wantStopped(who nhi.ID, period, why string) {
@@ -194,7 +240,7 @@ func TestCreditNoteOfTheInvoiceThatBilledLateUsageStopsItsCustomer(t *testing.T)
 	late := w.useAt(day(time.January, 31), who, "tokens", 60)
 	w.goToDay(time.March, 2)
 	w.wantNet(who, "2026-02", "3.00")
-	w.do(kind.InvoiceCredit, kind.CreditNoteBody{Invoice: "INV-000002", Amount: 357, Reason: invoicing.UsageRefund + "twice"})
+	w.do(kind.InvoiceCredit, kind.CreditNoteBody{Invoice: "INV-000002", Amount: 357, Reason: "twice"})
 	w.reverse(late, "twice")
 	w.goToDay(time.April, 2)
 	w.wantStopped(who, "2026-03", "credit note CN-000001")

@@ -229,9 +229,13 @@ func (d *dataset) addRounding() {
 func (d *dataset) addTaxes() {
 	billed, effective := d.billed, d.effective
 	for _, t := range d.inv.Taxes {
-		c := charge{category: tax, description: t.Name, service: t.Name, billed: t.Amount}
-		if !effective.Equal(billed) {
-			c.effective = effective.Mul(d.number(t.Name, t.Percent)).QuoRound(price.Int(100), d.places(), price.HalfUp).String()
+		c := charge{category: tax, description: t.Name + t.Note(), service: t.Name, billed: t.Amount}
+		if !effective.Equal(billed) && t.Invoice == "" {
+			base := effective
+			if t.Base != "" {
+				base = effective.Sub(billed).Add(d.number(t.Name, t.Base))
+			}
+			c.effective = base.Mul(d.number(t.Name, t.Percent)).QuoRound(price.Int(100), d.places(), price.HalfUp).String()
 		}
 		d.add(c)
 	}

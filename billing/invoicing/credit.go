@@ -3,14 +3,13 @@ package invoicing
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
 	"google.golang.org/grpc"
 
-	"github.com/creto-systems/creto/billing/invoice"
 	"github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/meter/price"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
@@ -52,7 +51,7 @@ func Credit(ctx context.Context, conn grpc.ClientConnInterface, signer Submitter
 			req.Amount, FormatMoney(left, currency), FormatMoney(total, currency), currency)
 	}
 	if strings.HasPrefix(req.Reason, UsageRefund) {
-		if err := CheckUsageRefund(ctx, conn, signer.Tenant(), record); err != nil {
+		if err := CheckUsageRefund(ctx, conn, signer.Tenant(), record, b.Amount); err != nil {
 			return nil, err
 		}
 	}
@@ -71,41 +70,27 @@ func Credit(ctx context.Context, conn grpc.ClientConnInterface, signer Submitter
 	return &CreditNote{n.Number, FormatMoney(b.Amount, currency), b.Reason, r.Time}, nil
 }
 
-// CheckUsageRefund fails if a credit note for an invoice's usage could refund it a second time: a
-// wallet or contract has paid for some of it and would get that back, or a later invoice has corrected it.
-func CheckUsageRefund(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID, record *cretov1.Invoice) error {
-	all, err := listInvoices(ctx, conn, tenant, nhi.ID(record.GetCustomer()))
+// CheckUsageRefund fails if a credit note for an invoice's usage exceeds what the customer's next invoice
+// would refund for it. The amount is in the currency's smallest unit, with tax.
+func CheckUsageRefund(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID, record *cretov1.Invoice, amount uint64) error {
+	r, err := cretov1.NewInvoiceServiceClient(conn).PreviewInvoice(ctx, &cretov1.InvoiceRequest{Tenant: tenant[:], Customer: record.GetCustomer()})
+	if err != nil {
+		return fmt.Errorf("compute the refund that is due: %w", err)
+	}
+	next, err := Parse([]byte(r.GetDocument()))
 	if err != nil {
 		return err
 	}
-	for _, other := range all {
-		if other.GetIssuedIndex() < record.GetIssuedIndex() || other.GetState() == "void" {
+	currency := record.GetCurrency()
+	for _, x := range restatements(next) {
+		due := x.Difference().Neg()
+		if x.Invoice != record.GetNumber() || due.Sign() <= 0 {
 			continue
 		}
-		doc, _, err := FetchDocument(ctx, conn, tenant, other.GetNumber())
-		if creto.NotFound(err) { // no invoice refunds a month without these documents
-			continue
+		if due.Less(x.WithoutTax(price.Major(amount, currency), currency)) {
+			return newError(NoRefundDue, "the refund that is due for %s is only %s %s", x.Invoice, x.WithTax(due, currency).Fixed(price.CurrencyPlaces(currency)), currency)
 		}
-		if err != nil {
-			return err
-		}
-		if other.GetNumber() != record.GetNumber() {
-			if corrects(doc, record.GetNumber()) {
-				return newError(RefundedElsewhere, "invoice %s has already corrected the amount of %s", other.GetNumber(), record.GetNumber())
-			}
-			continue
-		}
-		for _, b := range doc.Balances {
-			if !b.Drawn.IsZero() {
-				return newError(RefundedElsewhere, "%s %q has paid for usage of %s, and gets that back if the usage is reversed", b.Type, b.Name, record.GetNumber())
-			}
-		}
+		return nil
 	}
-	return nil
-}
-
-// corrects reports whether an invoice has a line for the time of an earlier one.
-func corrects(inv *invoice.Invoice, number string) bool {
-	return slices.ContainsFunc(restatements(inv), func(r invoice.Restatement) bool { return r.Invoice == number }) ||
-		slices.ContainsFunc(Fees(inv), func(f invoice.Fee) bool { return CorrectedInvoice(f) == number })
+	return newError(NoRefundDue, "no refund is due for %s: nothing was reversed, it is already refunded, or a wallet or contract gets it back", record.GetNumber())
 }

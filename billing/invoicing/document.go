@@ -61,15 +61,12 @@ func Fees(inv *invoice.Invoice) []invoice.Fee {
 }
 
 // taxesOf are the taxes that an invoice was made with.
-func taxesOf(inv *invoice.Invoice) (out []price.Tax, err error) {
-	for _, t := range inv.Taxes {
-		d, err := price.Parse(t.Percent)
-		if err != nil {
-			return nil, newError(Invalid, "read invoice: tax %s: %w", t.Name, err)
-		}
-		out = append(out, price.Tax{Name: t.Name, Percent: d})
+func taxesOf(inv *invoice.Invoice) ([]price.Tax, error) {
+	rates, err := inv.Rates()
+	if err != nil {
+		return nil, newError(Invalid, "read invoice: %w", err)
 	}
-	return out, nil
+	return rates, nil
 }
 
 // invoiceRef is what an invoice refers to, as the ledger has it.

@@ -38,9 +38,9 @@ const (
 	EstimatedPrice                    // some usage has only a family's fallback price
 	ArchiveLoss                       // the archive has lost events that the invoice depends on
 	Ceiling                           // some usage has only a generated ceiling as its price
-	UnknownTax                        // the rates of the customer's last invoice cannot be read
+	UnknownTax                        // the customer has no invoice whose rates can be read
 	AlreadyCredited                   // a credit note may have paid a refund that is due
-	RefundedElsewhere                 // a credit note for usage could repeat a refund
+	NoRefundDue                       // a credit note for usage exceeds the refund that is due
 )
 
 // Codes used only for warnings.
@@ -64,7 +64,7 @@ var codeNames = map[Code]string{
 	RecordMismatch: "record_mismatch", FundMismatch: "fund_mismatch", TermsMismatch: "terms_mismatch", BadEvidence: "bad_evidence",
 	NoBook: "no_book", Pruned: "pruned", NeedsHistory: "needs_history", NoDocument: "no_document", EstimatedPrice: "estimated_price",
 	Notice: "notice", NoPayer: "no_payer", BookNotInForce: "book_not_in_force", AlreadyCredited: "already_credited",
-	RefundedElsewhere:   "refunded_elsewhere",
+	NoRefundDue:         "no_refund_due",
 	UncheckedAdjustment: "unchecked_adjustment", Ceiling: "ceiling",
 	MissingGlyph: "missing_glyph", WrongIncluded: "wrong_included_units", UncheckedIncluded: "unchecked_included_units",
 	ArchiveLoss: "archive_loss", WrongAdjustment: "wrong_adjustment", UnknownTax: "unknown_tax",

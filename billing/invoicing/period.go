@@ -6,8 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"google.golang.org/grpc"
-
 	"github.com/creto-systems/creto/billing/invoice"
 	"github.com/creto-systems/creto/internal/paging"
 	"github.com/creto-systems/creto/nhi"
@@ -130,7 +128,7 @@ func CustomerZone(ctx context.Context, cl Client, tenant, customer nhi.ID) (*tim
 }
 
 // listInvoices returns all invoices of a customer.
-func listInvoices(ctx context.Context, cl grpc.ClientConnInterface, tenant, customer nhi.ID) ([]*cretov1.Invoice, error) {
+func listInvoices(ctx context.Context, cl Client, tenant, customer nhi.ID) ([]*cretov1.Invoice, error) {
 	req := &cretov1.ListInvoicesRequest{Tenant: tenant[:], Customer: customer[:]}
 	return paging.All(ctx, cretov1.NewBillingServiceClient(cl).ListInvoices, req, (*cretov1.ListInvoicesResponse).GetInvoices)
 }

@@ -87,8 +87,8 @@ var invoiceHints = map[invoicing.Code][]string{
 		"if the note was not the whole refund, pay the rest with `creto invoice credit --goodwill`",
 		"--leave-reversed also leaves other changes to earlier months; the draft has them in terms.restated, and --add bills them",
 	},
-	invoicing.RefundedElsewhere: {
-		"reverse the wrong usage with `creto usage reverse`; the customer's next invoice then refunds it",
+	invoicing.NoRefundDue: {
+		"if wrong usage or fees are still billed, first correct them with `creto usage reverse` or `creto subscription`",
 		"to refund something that no invoice does, pass --goodwill",
 	},
 	invoicing.UncheckedAdjustment: {adjustHint},
@@ -109,7 +109,7 @@ func invoiceError(err error) error {
 	switch e.Code {
 	case invoicing.AmountMismatch, invoicing.MeterMismatch, invoicing.RecordMismatch, invoicing.FundMismatch, invoicing.TermsMismatch, invoicing.BadEvidence:
 		f.Code = exit.Malformed
-	case invoicing.ExcessCredit, invoicing.RefundedElsewhere:
+	case invoicing.ExcessCredit, invoicing.NoRefundDue:
 		f.Code = exit.Refused
 	case invoicing.WrongPeriod:
 		f.Hints = []string{"export the matching log: " + exportCommand(e.From, e.To)}

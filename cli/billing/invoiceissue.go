@@ -216,9 +216,9 @@ func newInvoiceCreditCmd(env *cmdenv.Env) *cobra.Command {
 		Long: `Issue a numbered credit note for part or all of an invoice. An invoice's credit notes cannot exceed
 its total. A credit note moves no money: refund a collected invoice in Stripe.
 
-Say what the note is for, so that nothing is refunded twice. With --usage, it is the refund for wrong
-usage or fees: a later invoice then refunds only what exceeds the note. With --goodwill, it is in
-addition to any such refund. The note that "creto invoice rerate" prints needs neither.`,
+Say what the note is for, so that nothing is refunded twice. With --usage, it pays now what the next
+invoice would refund, so reverse the usage or correct the subscription first. With --goodwill, it is
+in addition to any such refund. The note that "creto invoice rerate" prints needs neither.`,
 		Example: "  creto invoice credit INV-000007 --amount 4.20 --goodwill --reason 'a day without service' --as ada", Args: cmdenv.ExactArgs("NUMBER"),
 		RunE: func(c *cobra.Command, args []string) error {
 			b.Invoice = args[0]

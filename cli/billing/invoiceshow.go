@@ -202,7 +202,7 @@ func paperOf(inv *invoice.Invoice) paperView {
 		v.Lines = append(v.Lines, paperLine{Amount: l.Amount, Item: l.Title()})
 	}
 	for _, t := range inv.Taxes {
-		v.Taxes = append(v.Taxes, paperLine{Amount: t.Amount, Item: t.Name + " " + t.Percent + " %"})
+		v.Taxes = append(v.Taxes, paperLine{Amount: t.Amount, Item: t.Name + " " + t.Percent + " %" + t.Note()})
 	}
 	return v
 }

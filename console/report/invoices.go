@@ -166,7 +166,7 @@ func (r *Reader) Invoice(ctx context.Context, number string) (*Invoice, error) {
 		out.Unbilled = append(out.Unbilled, text)
 	}
 	for _, tax := range doc.Taxes {
-		out.Sums = append(out.Sums, invoice.Row{Name: tax.Name + " " + tax.Percent + "%", Amount: invoice.Grouped(tax.Amount)})
+		out.Sums = append(out.Sums, invoice.Row{Name: tax.Name + " " + tax.Percent + "%" + tax.Note(), Amount: invoice.Grouped(tax.Amount)})
 	}
 	out.Sums = append(out.Sums, invoice.Row{Name: "Total", Amount: invoice.Grouped(doc.Total)})
 	return &out, nil

@@ -205,7 +205,7 @@ func (l *layout) totals(inv *invoice.Invoice) {
 	row("Net", invoice.Grouped(inv.Net), plain(10, height, black))
 	for _, t := range inv.Taxes {
 		l.reserve(2 * height)
-		row(t.Name+endName+" "+t.Percent+" %", invoice.Grouped(t.Amount), plain(10, height, black))
+		row(t.Name+endName+" "+t.Percent+" %"+t.Note(), invoice.Grouped(t.Amount), plain(10, height, black))
 	}
 	l.doc.rule(margin, margin+width, l.y, black)
 	row("Total", invoice.Grouped(inv.Total)+" "+inv.Currency, bold(11, height))
