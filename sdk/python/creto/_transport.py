@@ -7,6 +7,7 @@ function to call, and receives the response. `run` and `run_async` do the I/O.
 from __future__ import annotations
 
 import json
+import logging
 import random
 import ssl
 import time
@@ -38,6 +39,8 @@ _UNIT_SECONDS = 60  # for which a meter's scale is used without another request
 _UNKNOWN_ROUTE = "see /v1/openapi.json"  # the hint of that error
 # Seconds to wait for a sandbox's node to reconnect, or for the ledger to declare it lost.
 _SANDBOX_NODE_WAIT = 180
+
+_log = logging.getLogger("creto")
 
 
 def http_options(config: Config) -> dict[str, Any]:
@@ -232,6 +235,13 @@ class Nodes:
                         raise error_of(status, answer)
                     if not any(state(result) == "stale" for result in answer.get("results", [])):
                         self._current = node
+                        if reply.headers.get("Creto-Backup") == "pending":
+                            _log.warning(
+                                "%s %s: the change is in force, but has no backup yet, so a "
+                                "restore could lose it; `creto doctor` shows the cause",
+                                method,
+                                path,
+                            )
                         return answer
                     failures[url] = "the event was not recorded (stale)"
             else:

@@ -44,6 +44,7 @@ interface Request {
 interface Response {
   status: number;
   retryAfterMs: number;
+  isBackupPending: boolean;
   text: string;
 }
 
@@ -146,7 +147,7 @@ export class Transport {
   }
 
   /** Returns the body or a retryable failure, and throws every other error. */
-  #read(url: string, { path, secret, oauth }: Request, { status, retryAfterMs, text }: Response): Fields | Failure {
+  #read(url: string, { path, secret, oauth }: Request, { status, retryAfterMs, isBackupPending, text }: Response): Fields | Failure {
     const detail = oauth ? "error_description" : "detail";
     const ok = status === 200;
     let body = new Fields({});
@@ -175,6 +176,10 @@ export class Transport {
       throw new AuthenticationError(`token exchange refused: ${body.text(detail) || `HTTP ${status}`}`, { status });
     }
     if (!ok) throw errorOfProblem(status, body);
+    if (isBackupPending) {
+      const warning = "the change is in force, but has no backup yet, so a restore could lose it; `creto doctor` shows the cause";
+      process.emitWarning(`${path}: ${warning}`, "CretoWarning");
+    }
     const stale = body.objects("results").some((result) => result.text("state") === "STATE_STALE");
     return stale ? { reason: "authorization changed during the request" } : body;
   }
@@ -223,6 +228,7 @@ export async function readResponse(response: http.IncomingMessage): Promise<Resp
   return {
     status: response.statusCode ?? 0,
     retryAfterMs: Number(response.headers["retry-after"]) * 1000 || 0,
+    isBackupPending: response.headers["creto-backup"] === "pending",
     text: Buffer.concat(chunks).toString(),
   };
 }

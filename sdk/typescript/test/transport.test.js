@@ -1,7 +1,7 @@
 // Retries, timeouts and errors, against scripted servers.
 
 import assert from "node:assert/strict";
-import { getEventListeners } from "node:events";
+import { getEventListeners, once } from "node:events";
 import { test } from "node:test";
 import { inspect } from "node:util";
 
@@ -42,6 +42,15 @@ for (const [name, fail] of Object.entries({
     assert.notEqual(good.requests.at(-1).body, good.requests[0].body);
   });
 }
+
+test("a change without a backup is a process warning", async (t) => {
+  const node = await serve(t, (request, response) => accept(request, response.setHeader("Creto-Backup", "pending")));
+  const warned = once(process, "warning");
+  await new Client({ urls: [node.url], token }).record({}, cost);
+  const [warning] = await warned;
+  assert.equal(warning.name, "CretoWarning");
+  assert.match(warning.message, /in force, but has no backup yet/);
+});
 
 test("status 429 is retried at the same node", async (t) => {
   const busy = await serve(t, (request, response, n) =>

@@ -66,6 +66,14 @@ def test_failure_to_kill_a_sandbox_hides_no_exception(agent, proxy, caplog):
             pass
 
 
+def test_change_without_a_backup_is_logged(agent, proxy, caplog):
+    created = (200, {}, '{"sandbox": {"claim": "7"}}')
+    proxy.faults = [created, (200, {"Creto-Backup": "pending"}, '{"sandbox": {"claim": "7"}}')]
+    with agent.client(urls=proxy.url) as client, client.sandbox():
+        assert "no backup yet" not in caplog.text
+    assert caplog.text.count("in force, but has no backup yet") == 1
+
+
 def test_timeout_reports_the_key_to_retry_with(connect, proxy):
     client = connect(urls=proxy.url)
     proxy.faults = ["lose", (429, {"Retry-After": "3600"}, "{}")]
