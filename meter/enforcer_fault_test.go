@@ -85,8 +85,8 @@ func TestRaft24DeadHoldersLeaseStaysBurned(t *testing.T) {
 		next := a.live(image)
 		synctest.Wait()
 		time.Sleep(time.Second)
-		if c := w.counter(); c.Open != 0 || c.Charged < 3 || c.Charged > 6 {
-			t.Errorf("got %+v, want 3 charged, or what the journal's mark allows", c)
+		if c := w.counter(); c.Charged > 3 || c.Charged+c.Open < 3 || c.Charged+c.Open > 6 {
+			t.Errorf("got %+v, want at most 3 charged, and the rest of the journal's mark reserved", c)
 		}
 		next.end()
 	})
@@ -161,8 +161,8 @@ func TestFault20HolderCrashes(t *testing.T) {
 		last := a.live(path)
 		last.end()
 		c := w.counter()
-		if c.Open != 0 || c.Charged < honoured {
-			t.Errorf("got %+v after %d were honoured, want all of them charged and none open", c, honoured)
+		if c.Charged > honoured || c.Charged+c.Open < honoured {
+			t.Errorf("got %+v after %d were honoured, want no more charged, and the rest of them reserved", c, honoured)
 		}
 		t.Logf("%d honoured, %d charged after %d crashes", honoured, c.Charged, lives)
 	})
@@ -231,7 +231,7 @@ func (l *life) end() {
 }
 
 // What the ledger was told of a lease before a crash may be more than was held of it; the lease is closed all the same.
-func TestCrashAfterAnOverrunLeavesNothingOpen(t *testing.T) {
+func TestCrashAfterAnOverrunClosesTheLease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		w.limit(10_000, kind.Block)
@@ -254,8 +254,8 @@ func TestCrashAfterAnOverrunLeavesNothingOpen(t *testing.T) {
 		synctest.Wait()
 		time.Sleep(time.Second)
 		next.end()
-		if c := w.counter(); c.Open != 0 || c.Charged+c.Excess+c.Over < 100 {
-			t.Errorf("got %+v, want 100 or a little more spent and none open", c)
+		if c := w.counter(); c.Open > 21 || c.Charged+c.Excess+c.Over != 100 {
+			t.Errorf("got %+v, want 100 spent, and at most the open hold and an eighth of the lease reserved", c)
 		}
 	})
 }

@@ -144,7 +144,7 @@ func TestHolderRestoredFromABackup(t *testing.T) {
 	}{
 		"closed since": {(*life).end, 60, 0},
 		"stated since": {func(l *life) { time.Sleep(time.Minute); l.crash() }, 50, 110},
-		"never stated": {func(l *life) { l.crash() }, 20, 0},
+		"never stated": {func(l *life) { l.crash() }, 0, 20},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -97,8 +97,8 @@ func TestModelOfHolders(t *testing.T) {
 				for _, l := range lives {
 					l.end()
 				}
-				if c := w.counter(); c.Open != 0 || c.Charged < honoured {
-					t.Errorf("got %+v, want the %d honoured charged and nothing open", c, honoured)
+				if c := w.counter(); c.Charged > honoured || c.Charged+c.Open < honoured {
+					t.Errorf("got %+v, want at most the %d honoured charged, and the rest of them reserved", c, honoured)
 				}
 			})
 		})

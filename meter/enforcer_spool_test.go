@@ -115,7 +115,7 @@ func TestOverrunSurvivesACrash(t *testing.T) {
 		life = a.live(image)
 		time.Sleep(time.Second)
 		life.end()
-		if c := w.counter(); c.Charged+c.Excess+c.Over < 5000 || c.Open != 0 {
+		if c := w.counter(); c.Charged+c.Excess+c.Over != 5000 || c.Open > 20 {
 			t.Errorf("got %+v, want the 5000 that were spent", c)
 		}
 	})

@@ -86,7 +86,7 @@ type Config struct {
 	Meters Meters
 	// Owner names who signs, and on which ledger: a journal is good for no other.
 	Owner string
-	// Journal is the file that says, after a crash, how much was spent at most. Without one a crash leaves the rest of the leases
+	// Journal is the file that says, after a crash, how much was spent at least and at most. Without one a crash leaves the rest of the leases
 	// burned until the quota's owner writes it off.
 	Journal string
 	// Spool is how many bytes of reports may wait in the journal for the ledger. Default DefaultSpool.

@@ -24,10 +24,14 @@ var (
 	bucketReports  = []byte("reports")  // sequence → signed, to be sent in their order
 )
 
-// held is a lease that is spent from: at most up to the mark, in which is what was spent beyond holds.
+// held is a lease that is spent from. It has spent at least the greater of Spent and Stated, and at
+// most Mark, which includes what was spent beyond holds.
 type held struct {
 	Account nhi.ID `cbor:"1,keyasint"`
 	Mark    uint64 `cbor:"2,keyasint"`
+	Spent   uint64 `cbor:"3,keyasint,omitzero"` // when the mark was last written
+	Stated  uint64 `cbor:"4,keyasint,omitzero"` // in all signed requests
+	Meter   string `cbor:"5,keyasint,omitempty"`
 }
 
 // signed is a request as it was sent.
@@ -82,11 +86,7 @@ func (j *journal) openSpent(path string) error {
 	}
 	err = j.update("keep counts", func(leases, _ *bbolt.Bucket) error {
 		for id, units := range counts {
-			var h held
-			if canon.Unmarshal(leases.Get(key(id)), &h) != nil {
-				continue // closed
-			}
-			if err := putLease(leases, id, held{h.Account, units}); err != nil {
+			if err := editLease(leases, id, func(h *held) { h.Spent, h.Mark = units, units }); err != nil {
 				return err
 			}
 		}
@@ -122,7 +122,12 @@ func (j *journal) begin(events []Event, bytes []byte) (seq uint64, err error) {
 	if j == nil {
 		return 0, nil
 	}
-	err = j.update("keep request", func(_, requests *bbolt.Bucket) error {
+	err = j.update("keep request", func(leases, requests *bbolt.Bucket) error {
+		for i := range events {
+			if err := noteEvent(leases, &events[i]); err != nil {
+				return err
+			}
+		}
 		if seq, err = requests.NextSequence(); err != nil {
 			return err
 		}
@@ -135,6 +140,21 @@ func (j *journal) begin(events []Event, bytes []byte) (seq uint64, err error) {
 	return seq, err
 }
 
+// noteEvent records what an event says that its lease has spent.
+func noteEvent(leases *bbolt.Bucket, ev *Event) error {
+	switch ev.Kind {
+	case kind.Usage:
+		if b, err := kind.ReadUsageBody(ev.Body); err == nil && len(b.Quantities) == 1 {
+			return editLease(leases, b.Lease, func(h *held) { h.Stated += b.Quantities[0].N })
+		}
+	case kind.Close:
+		if b, err := kind.DecodeCloseBody(ev.Body); err == nil {
+			return editLease(leases, b.Lease, func(h *held) { h.Spent, h.Mark = b.Spent, b.Spent })
+		}
+	}
+	return nil
+}
+
 // end forgets an answered request, and keeps what it changed.
 func (j *journal) end(seq uint64, c *change) error {
 	if j == nil {
@@ -142,7 +162,11 @@ func (j *journal) end(seq uint64, c *change) error {
 	}
 	err := j.update("keep answer", func(leases, requests *bbolt.Bucket) error {
 		for _, o := range c.opened {
-			if err := putLease(leases, o.lease.id, held{o.lease.account, o.lease.mark.Load()}); err != nil {
+			h := held{Account: o.lease.account, Mark: o.lease.mark.Load()}
+			if o.pool != nil {
+				h.Meter = o.pool.meter
+			}
+			if err := putLease(leases, o.lease.id, h); err != nil {
 				return err
 			}
 		}
@@ -167,6 +191,20 @@ func putLease(leases *bbolt.Bucket, id uint64, h held) error {
 	return leases.Put(key(id), b)
 }
 
+// editLease does nothing for a lease that is closed.
+func editLease(leases *bbolt.Bucket, id uint64, edit func(*held)) error {
+	b := leases.Get(key(id))
+	if b == nil {
+		return nil
+	}
+	var h held
+	if err := canon.Unmarshal(b, &h); err != nil {
+		return err
+	}
+	edit(&h)
+	return putLease(leases, id, h)
+}
+
 // raise keeps higher marks, with what was spent beyond holds. It lowers none: two goroutines raise them.
 func (j *journal) raise(marks map[*lease]uint64) error {
 	if j == nil || len(marks) == 0 {
@@ -177,16 +215,8 @@ func (j *journal) raise(marks map[*lease]uint64) error {
 
 func raiseMarks(leases *bbolt.Bucket, marks map[*lease]uint64) error {
 	for l, m := range marks {
-		b := leases.Get(key(l.id))
-		if b == nil {
-			continue // closed meanwhile
-		}
-		var was held
-		if err := canon.Unmarshal(b, &was); err != nil {
-			return err
-		}
 		over := min(l.over.Load(), math.MaxUint64-m)
-		if err := putLease(leases, l.id, held{l.account, max(m+over, was.Mark)}); err != nil {
+		if err := editLease(leases, l.id, func(h *held) { h.Mark, h.Spent = max(m+over, h.Mark), max(l.sum(), h.Spent) }); err != nil {
 			return err
 		}
 	}
@@ -302,8 +332,7 @@ func (j *journal) left() (requests map[uint64]*signed, order []uint64, leases ma
 	return requests, order, leases, nil
 }
 
-// recover finishes what a crash has left: requests are sent again, which tells what became of them, and each lease is closed with all that
-// it may have been spent.
+// recover finishes what a crash has left: requests are sent again, which tells what became of them, and each lease is closed.
 func (e *Enforcer) recover(ctx context.Context) error {
 	if e.journal == nil {
 		e.recovered = true
@@ -319,6 +348,9 @@ func (e *Enforcer) recover(ctx context.Context) error {
 			r.jobs = append(r.jobs, job{ev, func(res *Result, _ int64, c *change) {
 				switch ev.Kind {
 				case kind.Reserve:
+					if b, err := kind.DecodeReserveBody(ev.Body); err != nil || !b.Slice {
+						return // closeLeft has made it
+					}
 					// Nothing was spent of it: the journal would name it.
 					if g, err := kind.DecodeGrant(res.Detail); res.Outcome.Accepted() && err == nil {
 						leases[g.Lease] = held{Account: ev.Account}
@@ -337,21 +369,74 @@ func (e *Enforcer) recover(ctx context.Context) error {
 			return err
 		}
 	}
-	var jobs []job
+	err = e.closeLeft(ctx, leases)
+	e.recovered = err == nil
+	return err
+}
+
+// closeLeft charges what the leases of an earlier run are known to have spent. What they may have
+// spent beyond that is reserved in the same request, so that it is neither billed nor spent again.
+func (e *Enforcer) closeLeft(ctx context.Context, leases map[uint64]held) error {
+	var pairs, single, undo []job // pairs come first, so that no request ends within one
+	var kept change
 	for id, h := range leases {
-		body, err := kind.CloseBody{Lease: id, Spent: min(h.Mark, kind.MaxAmount)}.Encode()
-		if err != nil {
-			return fmt.Errorf("close lease of an earlier run: %w", err)
+		spent := min(max(h.Spent, h.Stated), kind.MaxAmount)
+		unknown := min(h.Mark-min(h.Mark, spent), kind.MaxAmount)
+		if unknown > 0 && h.Meter == "" {
+			e.cfg.Logger.Warn("an earlier release has left a lease whose spending is unknown; it stays held until an admin releases it", "lease", id)
+			kept.closed = append(kept.closed, id)
+			continue
 		}
-		jobs = append(jobs, job{Event{Kind: kind.Close, Account: h.Account, Body: body}, func(r *Result, _ int64, c *change) {
-			e.cfg.Logger.Info("lease of an earlier run", "lease", id, "spent_at_most", h.Mark, "outcome", r.Outcome.String())
+		var isCharged bool
+		closing, err := closeJob(h.Account, id, spent, func(r *Result, _ int64, c *change) {
+			e.cfg.Logger.Info("lease of an earlier run", "lease", id, "spent", spent, "outcome", r.Outcome.String())
 			if r.Outcome == verify.OutcomeConflict {
 				e.cfg.Logger.Warn("journal is older than the ledger: the rest of the lease stays burned until it is written off", "lease", id)
 			}
-			c.closed = append(c.closed, id)
+			isCharged, c.closed = r.Outcome.Accepted(), append(c.closed, id)
+		})
+		if err != nil {
+			return err
+		}
+		if unknown == 0 {
+			single = append(single, closing)
+			continue
+		}
+		body, err := kind.ReserveBody{Meter: h.Meter, Want: unknown}.Encode()
+		if err != nil {
+			return fmt.Errorf("reserve what an earlier run may have spent: %w", err)
+		}
+		pairs = append(pairs, closing, job{Event{Kind: kind.Reserve, Account: h.Account, Body: body}, func(r *Result, _ int64, _ *change) {
+			g, err := kind.DecodeGrant(r.Detail)
+			switch isReserved := r.Outcome.Accepted() && err == nil; {
+			case isCharged && isReserved:
+				e.cfg.Logger.Warn("units that may have been spent before a crash are not billed, and stay reserved; free them with `creto quota release`",
+					"meter", h.Meter, "units", unknown, "reservation", g.Lease)
+			case isCharged:
+				e.cfg.Logger.Warn("units that may have been spent before a crash are not billed, and cannot be reserved",
+					"meter", h.Meter, "units", unknown, "outcome", r.Outcome.String())
+			case isReserved: // the ledger knows more of the lease than the journal does
+				if j, err := closeJob(h.Account, g.Lease, 0, func(*Result, int64, *change) {}); err == nil {
+					undo = append(undo, j)
+				}
+			}
 		}})
 	}
-	err = e.decide(ctx, jobs)
-	e.recovered = err == nil
-	return err
+	if len(kept.closed) > 0 {
+		if err := e.journal.end(0, &kept); err != nil {
+			return err
+		}
+	}
+	if err := e.decide(ctx, append(pairs, single...)); err != nil {
+		return err
+	}
+	return e.decide(ctx, undo)
+}
+
+func closeJob(account nhi.ID, lease, spent uint64, done func(*Result, int64, *change)) (job, error) {
+	body, err := kind.CloseBody{Lease: lease, Spent: spent}.Encode()
+	if err != nil {
+		return job{}, fmt.Errorf("close lease of an earlier run: %w", err)
+	}
+	return job{Event{Kind: kind.Close, Account: account, Body: body}, done}, nil
 }

@@ -52,6 +52,8 @@ func TestRecoverClosesWhatIsStillOpen(t *testing.T) {
 	if err := j.end(0, &change{opened: []opening{{lease: l}}}); err != nil {
 		t.Fatal(err)
 	}
+	l.take(7, 0, false)
+	l.settle(0, 7, 7)
 	l.retire(0)
 	ev, err := l.close()
 	if err != nil {
@@ -79,7 +81,7 @@ func TestRecoverClosesWhatIsStillOpen(t *testing.T) {
 	if err := e.Run(ctx); err != nil {
 		t.Fatal(err)
 	}
-	if len(f.closed) != 1 || f.closed[0] != 30 {
-		t.Errorf("got leases closed with %v spent, want one with the 30 of its mark", f.closed)
+	if len(f.closed) != 1 || f.closed[0] != 7 {
+		t.Errorf("got leases closed with %v spent, want one with the 7 of its first close", f.closed)
 	}
 }
