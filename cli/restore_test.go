@@ -2,10 +2,12 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -64,20 +66,25 @@ func TestClientsAcceptASignedRestore(t *testing.T) {
 		r.grow(backedUp + 4)
 		accepted()
 		must("ledger", "trust", "--out", "old-trust.txt")
+		copyFolder(t, heads, "before restore")
+		copyFolder(t, "data/admin", "old admin")
+		must("key", "rotate", "data/admin/admin.key", "--overlap", "0")
+		for range attempts {
+			must("account", "list")
+		}
 	})
-	saved := savedSize(t, heads)
-	copyFolder(t, heads, "before restore")
+	saved := savedSize(t, "before restore")
+	copyFolder(t, heads, "after rotation")
 
 	peer, api := freeAddrs(t)
 	must("restore", "prepare", "backup", "--keyring", "keyring", "--kek", "data/node1/keys/kek", "--dir", "new", "--node", peer+","+api)
-	must("recover", "sign", "new/statement.cbor", "--as", "data/admin/admin.key", "--out", "admin.sig")
+	must("recover", "sign", "new/statement.cbor", "--as", "old admin/admin.key", "--out", "admin.sig")
 	must("restore", "finish", "--dir", "new", "--signature", "admin.sig")
 	node := startNode(t, filepath.Join(dir, "new", "node1"))
 	r.env["CRETO_ADDR"], r.env["CRETO_CA"] = api, "new/admin/bundle.pem"
 	r.env["CRETO_CERT"], r.env["CRETO_KEY"] = "new/admin/cert.pem", "new/admin/key.pem"
 
 	// The new history is first shorter than the old one, and then longer.
-	old, _ := filepath.Glob("before restore/*.checkpoint")
 	for i, size := range []uint64{backedUp + 2, saved + 1} {
 		r.grow(size)
 		copyFolder(t, "before restore", heads)
@@ -91,14 +98,53 @@ func TestClientsAcceptASignedRestore(t *testing.T) {
 
 		seen := fmt.Sprint("seen", i)
 		copyFolder(t, "before restore", seen)
-		if err := os.Rename(filepath.Join(seen, filepath.Base(old[0])), filepath.Join(seen, monitor.HeadFile)); err != nil {
-			t.Fatal(err)
-		}
+		asMonitorDir(t, seen)
 		for _, want := range []int{1, 0} {
 			code, out := r.run("monitor", "--once", "--url", node.ReadURL(), "--trust", "old-trust.txt", "--dir", seen)
 			if code != exit.OK || strings.Count(out, restoreNote) != want {
 				t.Errorf("at size %d: got exit code %d, want a monitor that mentions the restore %d times: %s", size, code, want, out)
 			}
+		}
+	}
+
+	// Whoever has seen the rotation needs the new trust file, because the old key has signed the restore.
+	must("ledger", "trust", "--out", "trust.txt")
+	copyFolder(t, "after rotation", "seen")
+	asMonitorDir(t, "seen")
+	for _, c := range [][2]string{{"old-trust.txt", "use the new trust file"}, {"trust.txt", restoreNote}} {
+		code, out := r.run("monitor", "--once", "--url", node.ReadURL(), "--trust", c[0], "--dir", "seen")
+		if (code == exit.OK) != (c[0] == "trust.txt") || !strings.Contains(out, c[1]) {
+			t.Errorf("monitor with %s: got exit code %d, want %q: %s", c[0], code, c[1], out)
+		}
+	}
+	r.env["CRETO_HEADS"] = "after rotation"
+	code, out := r.run("account", "list")
+	for i := 0; code == exit.OK && i < attempts; i++ {
+		code, out = r.run("account", "list")
+	}
+	pin := regexp.MustCompile(`cp trust.txt '(.*)'`).FindStringSubmatch(out)
+	if code != exit.Untrusted || pin == nil {
+		t.Fatalf("got exit code %d, want a refusal that names the trust file: %s", code, out)
+	}
+	trust, err := os.ReadFile("trust.txt")
+	if err := errors.Join(err, os.WriteFile(pin[1], trust, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	if n := notes(); n != 1 {
+		t.Errorf("with the new trust file: the client mentioned the restore %d times, want once", n)
+	}
+}
+
+// asMonitorDir gives the files of a head store the names that a monitor uses.
+func asMonitorDir(t *testing.T, dir string) {
+	t.Helper()
+	for _, name := range []string{monitor.HeadFile, monitor.AdminsFile} {
+		files, _ := filepath.Glob(filepath.Join(dir, "*"+filepath.Ext(name)))
+		if len(files) != 1 {
+			t.Fatalf("got %v, want one file for %s", files, name)
+		}
+		if err := os.Rename(files[0], filepath.Join(dir, name)); err != nil {
+			t.Fatal(err)
 		}
 	}
 }

@@ -40,7 +40,7 @@ func (s *Server) Trust() (*verify.Trust, error) {
 	return t, nil
 }
 
-// restoreProof returns what clients need to follow the ledger's restores, or nil if it had none.
+// restoreProof returns what clients need to follow the ledger's admins and restores.
 func restoreProof(log *ledger.Log, logKeyHandovers func() ([][]byte, error)) ([]byte, error) {
 	handovers, err := logKeyHandovers()
 	if err != nil {

@@ -57,5 +57,10 @@ func (s *Settings) clusterIdentity() ([]byte, error) {
 
 // CompareHead calls [heads.Compare] with the directory of these settings.
 func (s *Settings) CompareHead(ctx context.Context, c *creto.Client) (*creto.Restore, error) {
-	return heads.Compare(ctx, c, s.heads)
+	return heads.Compare(ctx, c, s.heads, false)
+}
+
+// CompareHeadAsOperator is CompareHead for a client that trusts only the CA in the recovery file.
+func (s *Settings) CompareHeadAsOperator(ctx context.Context, c *creto.Client) (*creto.Restore, error) {
+	return heads.Compare(ctx, c, s.heads, true)
 }

@@ -42,8 +42,8 @@ func Check(ctx context.Context, c *creto.Client, dir string, cluster func() ([]b
 	if errors.Is(err, verify.ErrUnknownLog) && pin.followRotation(ctx, c) {
 		head, err = c.CheckHead(ctx, store, pin.trust)
 	}
-	if err == nil && head.Trust != nil && head.Trust != pin.trust {
-		_ = datadir.ReplaceFile(pin.path, head.Trust.Format(), 0o600) // otherwise the next command follows the restore again
+	if err == nil && head.Trust != nil && (head.Trust != pin.trust || pin.trust.Quorum != verify.QuorumNone) {
+		pin.save(head.Trust) // the cluster was restored, or the user has replaced the pin with a trust file
 	}
 	if err == nil && head.Restore != nil {
 		infof("note: %s", head.Restore)
@@ -60,6 +60,11 @@ func Check(ctx context.Context, c *creto.Client, dir string, cluster func() ([]b
 	switch {
 	case err == nil, errors.Is(err, creto.ErrHeadNotCompared), errors.Is(err, creto.ErrHeadBusy):
 		return nil
+	case errors.Is(err, creto.ErrRestoreUnconfirmed):
+		return &exit.Failure{Code: exit.Untrusted, Err: err, Hints: []string{
+			"to use the operators' trust.txt, run: cp trust.txt " + shellword.Quote(pin.path),
+			"the saved checkpoint is " + shellword.Quote(headPath(store.Dir(), pin.trust)),
+		}}
 	case errors.Is(err, creto.ErrHeadDamaged):
 		return exit.LocalError(err, "rollbacks cannot be detected with this file; compare `creto ledger checkpoint` with another client's saved checkpoint, then run: rm -f "+shellword.Quote(headPath(store.Dir(), pin.trust)))
 	case errors.Is(err, creto.ErrHeadUnsigned):
@@ -93,6 +98,13 @@ func (p *pinned) followRotation(ctx context.Context, c *creto.Client) bool {
 	}
 	_ = datadir.ReplaceFile(p.path, p.trust.Format(), 0o600)
 	return true
+}
+
+// save replaces the pin with a trust file's log keys. After a failure, the next command tries again.
+func (p *pinned) save(t *verify.Trust) {
+	if text := formatPin(t); text != nil {
+		_ = datadir.ReplaceFile(p.path, text, 0o600)
+	}
 }
 
 // signed reports whether a checkpoint names one of the pinned log keys.
@@ -154,6 +166,11 @@ func logLines(ctx context.Context, c *creto.Client) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+	return formatPin(t), nil
+}
+
+// formatPin returns nil if a trust file has no current log key.
+func formatPin(t *verify.Trust) []byte {
 	pin := &verify.Trust{LedgerID: t.LedgerID, Quorum: verify.QuorumNone}
 	for _, l := range t.Logs {
 		ended := slices.ContainsFunc(t.Valid, func(v verify.TrustInterval) bool { return v.Name == l.Key.String() && v.To != math.MaxInt64 })
@@ -162,7 +179,7 @@ func logLines(ctx context.Context, c *creto.Client) ([]byte, error) {
 		}
 	}
 	if len(pin.Logs) == 0 {
-		return nil, nil
+		return nil
 	}
-	return pin.Format(), nil
+	return pin.Format()
 }

@@ -36,8 +36,9 @@ func (e *RollbackError) Failure() error {
 // Compare compares the cluster's head with the saved one, and saves it. It returns a *RollbackError
 // for a contradiction. Any other error means that nothing was compared.
 //
-// Unlike Check, it pins no key. It returns a restore that it has accepted, or nil.
-func Compare(ctx context.Context, c *creto.Client, dir string) (*creto.Restore, error) {
+// Unlike Check, it pins no key. It returns a restore that it has accepted, or nil. isOperator
+// means that c trusts only the CA in the recovery file, so the cluster's own trust file confirms a restore.
+func Compare(ctx context.Context, c *creto.Client, dir string, isOperator bool) (*creto.Restore, error) {
 	r, err := cretov1.NewLedgerServiceClient(c).GetTrust(ctx, &cretov1.GetTrustRequest{})
 	if err != nil {
 		return nil, err
@@ -46,15 +47,19 @@ func Compare(ctx context.Context, c *creto.Client, dir string) (*creto.Restore, 
 	if err != nil {
 		return nil, err
 	}
-	trust.Quorum = verify.QuorumNone // the nodes can have changed since the saved head
+	logKeys := *trust
+	logKeys.Quorum = verify.QuorumNone // the nodes can have changed since the saved head
 	store, err := creto.OpenHeads(dir)
 	if err != nil {
 		return nil, err
 	}
-	head, err := c.CheckHead(ctx, store, trust)
+	head, err := c.CheckHead(ctx, store, &logKeys)
+	if isOperator && errors.Is(err, creto.ErrRestoreUnconfirmed) {
+		head, err = c.CheckHead(ctx, store, trust)
+	}
 	_, contradicts := errors.AsType[*creto.HeadError](err)
 	switch {
-	case contradicts, errors.Is(err, creto.ErrHeadUnsigned):
+	case contradicts, errors.Is(err, creto.ErrHeadUnsigned), errors.Is(err, creto.ErrRestoreUnconfirmed):
 		return nil, &RollbackError{Err: err, Head: headPath(store.Dir(), trust)}
 	case errors.Is(err, creto.ErrHeadDamaged):
 		return nil, fmt.Errorf("%w; delete that file", err)

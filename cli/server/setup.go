@@ -170,7 +170,7 @@ func connectSetup(ctx context.Context, env *cmdenv.Env, cfg *setup.Config, yes b
 	}
 	if env.Settings.SavesHeads() {
 		cfg.CompareHead = func(ctx context.Context, c *creto.Client) error {
-			restored, err := env.Settings.CompareHead(ctx, c)
+			restored, err := env.Settings.CompareHeadAsOperator(ctx, c)
 			if restored != nil {
 				env.Infof("note: %s", restored)
 			}

@@ -25,6 +25,9 @@ import (
 // HeadFile is the file of the remembered head in a monitor's directory: the checkpoint note, verbatim, which `creto verify` knows.
 const HeadFile = "head.checkpoint"
 
+// AdminsFile has the history of the ledger's admins, as an encoded [verify.RestoreProof].
+const AdminsFile = "head.admins"
+
 // lockFile is locked for as long as a monitor is open; its end unlocks it, however it ends.
 const lockFile = "lock"
 
@@ -52,7 +55,8 @@ type Monitor struct {
 	cfg     Config
 	lock    *flock.Flock
 	sources []*source
-	head    *head // nil before the first
+	head    *head  // nil before the first
+	admins  []byte // the content of AdminsFile, or nil
 }
 
 // head is a checkpoint as it was read.
@@ -118,6 +122,9 @@ func Open(cfg Config) (_ *Monitor, err error) {
 		return nil, fmt.Errorf("open monitor: %w", err)
 	case !ok:
 		return nil, fmt.Errorf("open monitor: %w: %s", ErrInUse, cfg.Dir)
+	}
+	if m.admins, err = os.ReadFile(filepath.Join(cfg.Dir, AdminsFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, fmt.Errorf("open monitor: %w", err)
 	}
 	raw, err := os.ReadFile(filepath.Join(cfg.Dir, HeadFile))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -225,9 +232,15 @@ func (m *Monitor) look(ctx context.Context, s *source, seen *Seen) (uint64, erro
 	if err := m.ours(h); err != nil {
 		return 0, err
 	}
+	// The proof is read after the head, so it has every change of admins that the head covers.
+	proof, _ := s.get(ctx, "/spine/restore", verify.MaxRestoreProof) // nil after an error, which leaves the saved one
+	known := m.known()
 	err = m.accept(ctx, s, h)
 	if _, disk := errors.AsType[*diskError](err); err != nil && !disk {
-		err = m.followRestore(ctx, s, h, err, seen)
+		err = m.followRestore(ctx, s, h, proof, err, seen)
+	}
+	if err == nil && known.ShouldSave(proof) {
+		err = m.saveAdmins(proof)
 	}
 	return h.Size, err
 }

@@ -1,9 +1,9 @@
 // Package lineage derives a ledger's trust file from a system log that is not trusted yet.
 //
 // The ledger's ID is the hash of its genesis, which names the first admins and nodes. Every later key
-// must come in an event that an earlier one has signed. So the ID alone is enough to authenticate
-// a backup from any time. The result is weaker than a current trust file, because it also accepts the
-// signatures of admins and nodes that were removed.
+// must come in an event that an earlier one has signed, and an admin's key needs an admin's signature.
+// So the ID alone is enough to authenticate a backup from any time. The result is weaker than a
+// current trust file, because it also accepts the signatures of admins and nodes that were removed.
 package lineage
 
 import (
@@ -33,7 +33,7 @@ func follow(snap *ledger.Snapshot, id nhi.Digest, events []*ledger.StoredEvent) 
 	if len(events) == 0 || events[0].Leaf.Kind != ledger.KindGenesis {
 		return nil, errors.New("the system log has no genesis")
 	}
-	c, history := &chain{snap: snap, keys: map[nhi.ID][]*nhi.PublicKey{}, admins: map[nhi.ID]bool{}}, verify.NewKeyHistory(id)
+	c, history := newChain(snap), verify.NewKeyHistory(id)
 	for _, e := range events {
 		if err := history.Add(e.Leaf, e.Payload); err != nil { // this checks the genesis against the ID
 			return nil, err
@@ -45,7 +45,7 @@ func follow(snap *ledger.Snapshot, id nhi.Digest, events []*ledger.StoredEvent) 
 	trust := history.Trust()
 	trust.Receipts = nil
 	for _, voter := range history.Voters() {
-		for _, key := range c.keys[voter.ID] {
+		for _, key := range c.nodes[voter.ID] {
 			trust.Receipts = append(trust.Receipts, verify.TrustReceiptKey{Node: voter.ID, Key: key.ID()})
 		}
 	}
@@ -53,8 +53,13 @@ func follow(snap *ledger.Snapshot, id nhi.Digest, events []*ledger.StoredEvent) 
 }
 
 // keyEvents returns the accepted events that can introduce a key, in order.
-func keyEvents(snap *ledger.Snapshot) (events []*ledger.StoredEvent, _ error) {
-	for _, kind := range append(verify.KeyLeafKinds(), registry.KindRegister, registry.KindRotate) {
+func keyEvents(snap *ledger.Snapshot) ([]*ledger.StoredEvent, error) {
+	return acceptedEvents(snap, append(verify.KeyLeafKinds(), registry.KindRegister, registry.KindRotate)...)
+}
+
+// acceptedEvents returns the system log's accepted events of some kinds, in order.
+func acceptedEvents(snap *ledger.Snapshot, kinds ...string) (events []*ledger.StoredEvent, _ error) {
+	for _, kind := range kinds {
 		for e, err := range logquery.Events(snap, ledger.SystemSlot, ledger.Query{Kind: kind}) {
 			if err != nil {
 				return nil, err
@@ -71,24 +76,30 @@ func keyEvents(snap *ledger.Snapshot) (events []*ledger.StoredEvent, _ error) {
 // chain holds the keys of the admins and voting nodes that descend from the genesis. It has none of
 // a sandbox node, which is not trusted.
 type chain struct {
-	snap      *ledger.Snapshot
-	keys      map[nhi.ID][]*nhi.PublicKey
-	admins    map[nhi.ID]bool
-	threshold uint64 // of admins who must sign a restore
+	snap          *ledger.Snapshot
+	admins, nodes keySet
+	threshold     uint64 // of admins who must sign a restore
 }
 
-func (c *chain) accept(id nhi.ID, suite nhi.Suite, public []byte) error {
+func newChain(snap *ledger.Snapshot) *chain {
+	return &chain{snap: snap, admins: keySet{}, nodes: keySet{}}
+}
+
+// keySet has every key of each identity.
+type keySet map[nhi.ID][]*nhi.PublicKey
+
+func (s keySet) accept(id nhi.ID, suite nhi.Suite, public []byte) error {
 	key, err := nhi.ParsePublicKey(suite, public)
 	if err != nil {
 		return err
 	}
-	c.keys[id] = append(c.keys[id], key)
+	s[id] = append(s[id], key)
 	return nil
 }
 
 func (c *chain) acceptNodes(nodes []ledger.GenesisNode) (err error) {
 	for _, n := range nodes {
-		err = errors.Join(err, c.accept(n.ID, n.Suite, n.Public))
+		err = errors.Join(err, c.nodes.accept(n.ID, n.Suite, n.Public))
 	}
 	return err
 }
@@ -107,27 +118,35 @@ func (c *chain) add(e *ledger.StoredEvent) error {
 	if event.Kind != e.Leaf.Kind {
 		return fmt.Errorf("its event has the kind %q", event.Kind)
 	}
-	unsigned := c.checkSignature(e, event.Agent)
+	unsigned := c.checkSignature(e, c.admins[event.Agent])
+	byAdmin := unsigned == nil
+	if !byAdmin {
+		unsigned = c.checkSignature(e, c.nodes[event.Agent])
+	}
 	switch event.Kind {
 	case registry.KindRegister:
 		var b registry.RegisterBody
-		if err := canon.Unmarshal(event.Body, &b); err != nil || b.Type != registry.Admin || unsigned != nil {
+		if err := canon.Unmarshal(event.Body, &b); err != nil || b.Type != registry.Admin || !byAdmin {
 			return err
 		}
-		c.admins[b.ID] = true
-		return c.accept(b.ID, b.Suite, b.Public)
-	case registry.KindRotate: // a sandbox node signs its own
+		return c.admins.accept(b.ID, b.Suite, b.Public)
+	case registry.KindRotate:
 		var b registry.RotateBody
-		if err := canon.Unmarshal(event.Body, &b); err != nil || c.keys[b.ID] == nil || unsigned != nil {
+		switch err := canon.Unmarshal(event.Body, &b); {
+		case err != nil:
 			return err
+		case c.admins[b.ID] != nil && byAdmin:
+			return c.admins.accept(b.ID, b.Suite, b.Public)
+		case c.nodes[b.ID] != nil && (byAdmin || unsigned == nil && event.Agent == b.ID):
+			return c.nodes.accept(b.ID, b.Suite, b.Public)
 		}
-		return c.accept(b.ID, b.Suite, b.Public)
+		return nil // a sandbox node signs its own
 	case ledger.KindNodeAdd:
 		var b ledger.NodeAddBody
 		if err := cmp.Or(unsigned, canon.Unmarshal(event.Body, &b)); err != nil || b.Role != registry.RoleVoter {
 			return err
 		}
-		return c.accept(b.ID, b.Suite, b.Public)
+		return c.nodes.accept(b.ID, b.Suite, b.Public)
 	}
 	return unsigned
 }
@@ -139,8 +158,7 @@ func (c *chain) addGenesis(payload []byte) error {
 	}
 	c.threshold = g.Threshold
 	for _, a := range g.Admins {
-		c.admins[a.ID] = true
-		err = errors.Join(err, c.accept(a.ID, a.Suite, a.Public))
+		err = errors.Join(err, c.admins.accept(a.ID, a.Suite, a.Public))
 	}
 	return errors.Join(err, c.acceptNodes(g.Nodes))
 }
@@ -155,7 +173,7 @@ func (c *chain) addContinuation(payload []byte) error {
 		verifies := func(key *nhi.PublicKey) bool {
 			return key.Verify(nhi.CtxContinue, signed.Statement, s.Signature) == nil
 		}
-		if c.admins[s.Admin] && slices.ContainsFunc(c.keys[s.Admin], verifies) {
+		if slices.ContainsFunc(c.admins[s.Admin], verifies) {
 			valid++
 		}
 	}
@@ -165,14 +183,14 @@ func (c *chain) addContinuation(payload []byte) error {
 	return c.acceptNodes(statement.Nodes)
 }
 
-// checkSignature returns nil if a key of the chain has signed an event.
-func (c *chain) checkSignature(e *ledger.StoredEvent, signer nhi.ID) error {
+// checkSignature returns nil if one of the keys has signed an event.
+func (c *chain) checkSignature(e *ledger.StoredEvent, keys []*nhi.PublicKey) error {
 	s := e.Signature
-	i := slices.IndexFunc(c.keys[signer], func(key *nhi.PublicKey) bool { return s != nil && key.ID() == s.Key })
+	i := slices.IndexFunc(keys, func(key *nhi.PublicKey) bool { return s != nil && key.ID() == s.Key })
 	if i < 0 {
 		return errors.New("no earlier admin or node has signed it")
 	}
-	key := c.keys[signer][i]
+	key := keys[i]
 	if !s.Batch {
 		_, err := (&nhi.Envelope{KeyID: s.Key, Payloads: [][]byte{e.Payload}, Signature: s.Signature}).Verify(key)
 		return err

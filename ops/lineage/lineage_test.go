@@ -2,6 +2,7 @@ package lineage
 
 import (
 	"crypto/ed25519"
+	"errors"
 	"slices"
 	"strings"
 	"testing"
@@ -103,5 +104,43 @@ func TestTrustRefusesForgedKeys(t *testing.T) {
 	}
 	if _, err := derive(f, nhi.Digest{1}); err == nil || !strings.Contains(err.Error(), "another ledger") {
 		t.Errorf("got %v, want the genesis refused", err)
+	}
+}
+
+// The ledger refuses these events, so only a forged backup has them.
+func TestNodeCannotIntroduceAnAdmin(t *testing.T) {
+	f := ledgertest.New(t)
+	intruder := ledgertest.NewIdentity(t, "intruder", registry.Admin)
+	r := f.Registration(nhi.ID{}, intruder)
+	for _, s := range []ledgertest.Signed{
+		f.SystemEvent(f.Node, registry.KindRegister, r),
+		f.SystemEvent(f.Node, registry.KindRotate, &registry.RotateBody{ID: f.Admin.ID, Suite: r.Suite, Public: r.Public, Possession: r.Possession}),
+		f.SystemEvent(f.Node, ledger.KindNodeAdd, &ledger.NodeAddBody{
+			ID: f.Admin.ID, Role: registry.RoleVoter, Suite: r.Suite, Public: r.Public, Possession: r.Possession,
+			Ed: ed25519.NewKeyFromSeed(ledgertest.Seed("ed")[:32]).Public().(ed25519.PublicKey), PQ: f.NodePQ.Public(),
+		}),
+	} {
+		envelope, err := nhi.DecodeEnvelope(f.Sign(s))
+		if err != nil {
+			t.Fatal(err)
+		}
+		snap := f.Read()
+		events, err := keyEvents(snap)
+		if err != nil {
+			t.Fatal(err)
+		}
+		c := newChain(snap)
+		forged := &ledger.StoredEvent{
+			Leaf: &verify.Leaf{Kind: s.Event.Kind}, Payload: envelope.Payloads[0],
+			Signature: &ledger.SignatureRecord{Key: envelope.KeyID, Signature: envelope.Signature},
+		}
+		if err := errors.Join(c.add(events[0]), c.add(forged), snap.Close()); err != nil {
+			t.Fatal(err)
+		}
+		for id, keys := range c.admins {
+			if slices.ContainsFunc(keys, func(k *nhi.PublicKey) bool { return k.ID() == intruder.Key.Public().ID() }) {
+				t.Errorf("a node's %s has given the admin %s a key", s.Event.Kind, id)
+			}
+		}
 	}
 }

@@ -8,26 +8,28 @@ import (
 	"github.com/creto-systems/creto/nhi/registry"
 )
 
-// RestoreProof returns the encoded [verify.RestoreProof] of a ledger, or nil if it was never restored
-// or recovered. handovers are those of its log keys.
+// RestoreProof returns the encoded [verify.RestoreProof] of a ledger. handovers are those of its log
+// keys. Before the first restore or recovery, it has only the changes of admins, which clients save.
 func RestoreProof(snap *ledger.Snapshot, handovers [][]byte) ([]byte, error) {
-	events, err := keyEvents(snap)
+	events, err := acceptedEvents(snap, ledger.KindGenesis, ledger.KindRestored, ledger.KindRecovered,
+		registry.KindRegister, registry.KindRotate, registry.KindSuspend, registry.KindResume, registry.KindRevoke)
 	if err != nil {
 		return nil, err
 	}
-	p, admins, needed := verify.RestoreProof{Handovers: handovers}, map[nhi.ID]bool{}, 0
+	p, admins := verify.RestoreProof{Genesis: []byte{}, Steps: []verify.RestoreStep{}}, map[nhi.ID]bool{}
+	var genesis []byte
 	for _, e := range events {
 		switch e.Leaf.Kind {
 		case ledger.KindGenesis:
-			p.Genesis = e.Payload
+			genesis = e.Payload
 			for _, a := range snap.Genesis().Admins {
 				admins[a.ID] = true
 			}
 		case ledger.KindRestored, ledger.KindRecovered:
 			p.Steps = append(p.Steps, verify.RestoreStep{Payload: e.Payload})
-			needed = len(p.Steps)
-		case registry.KindRegister, registry.KindRotate:
-			if e.Signature == nil || !givesAdminKey(e.Payload, admins) {
+			p.Genesis, p.Handovers = genesis, handovers // only a statement needs them, and the proof is public
+		default:
+			if e.Signature == nil || !changesAdmin(e.Payload, admins) {
 				continue
 			}
 			step := verify.RestoreStep{Payload: e.Payload, Signature: e.Signature.Signature}
@@ -39,23 +41,28 @@ func RestoreProof(snap *ledger.Snapshot, handovers [][]byte) ([]byte, error) {
 			p.Steps = append(p.Steps, step)
 		}
 	}
-	if p.Steps = p.Steps[:needed]; needed == 0 {
-		return nil, nil
-	}
 	return canon.Marshal(p)
 }
 
-// givesAdminKey reports whether an event registers an admin, whom it adds to admins, or rotates one's key.
-func givesAdminKey(payload []byte, admins map[nhi.ID]bool) bool {
+// changesAdmin reports whether an event registers an admin, whom it adds to admins, or changes one's
+// key or status.
+func changesAdmin(payload []byte, admins map[nhi.ID]bool) bool {
 	event, err := nhi.DecodeEvent(payload)
 	if err != nil {
 		return false
 	}
-	var register registry.RegisterBody
-	if event.Kind == registry.KindRegister && canon.Unmarshal(event.Body, &register) == nil && register.Type == registry.Admin {
-		admins[register.ID] = true
+	switch event.Kind {
+	case registry.KindRegister:
+		var b registry.RegisterBody
+		if canon.Unmarshal(event.Body, &b) != nil || b.Type != registry.Admin {
+			return false
+		}
+		admins[b.ID] = true
 		return true
+	case registry.KindRotate:
+		var b registry.RotateBody
+		return canon.Unmarshal(event.Body, &b) == nil && admins[b.ID]
 	}
-	var rotate registry.RotateBody
-	return event.Kind == registry.KindRotate && canon.Unmarshal(event.Body, &rotate) == nil && admins[rotate.ID]
+	var b registry.StatusBody
+	return canon.Unmarshal(event.Body, &b) == nil && admins[b.ID]
 }

@@ -23,15 +23,37 @@ func (r *Restore) String() string {
 	return fmt.Sprintf("%s; the checkpoint from before is kept in %s", r.Restore, r.File)
 }
 
+func (k *headCheck) restoreProof(ctx context.Context) ([]byte, error) {
+	resp, err := cretov1.NewLedgerServiceClient(k.client).GetTrust(ctx, &cretov1.GetTrustRequest{WithRestoreProof: true})
+	return resp.GetRestoreProof(), err
+}
+
+// saveAdmins saves the cluster's admins before its head, so that the store has no head that is newer
+// than they are. A cluster that refuses to show them leaves the saved ones.
+func (k *headCheck) saveAdmins(ctx context.Context, t *verify.Trust, before []byte) error {
+	proof, err := k.restoreProof(ctx)
+	if unasked(err) {
+		return notCompared(fmt.Errorf("get the ledger's admins: %w", err))
+	}
+	return k.store.saveAdmins(ctx, t, before, proof)
+}
+
 // followRestore repeats a check that has failed with refusal, if the ledger's admins have signed a restore.
 func (k *headCheck) followRestore(ctx context.Context, before, shown []byte, refusal error) (_ Head, grown bool, _ error) {
-	resp, err := cretov1.NewLedgerServiceClient(k.client).GetTrust(ctx, &cretov1.GetTrustRequest{WithRestoreProof: true})
+	proof, err := k.restoreProof(ctx)
 	if err != nil {
 		return Head{}, false, refusal
 	}
-	restore, err := verify.VerifyRestore(resp.GetRestoreProof(), k.trust.LedgerID)
+	restore, err := verify.VerifyRestore(proof, k.trust.LedgerID)
 	if err != nil {
 		return Head{}, false, refusal
+	}
+	known, err := k.store.known(k.trust, before)
+	if err == nil {
+		err = known.Confirm(proof, restore)
+	}
+	if err != nil {
+		return Head{}, false, err
 	}
 	old, saved, _ := parseHead(before) // nil if there is none
 	k.trust = restore.Continue(k.trust, saved)

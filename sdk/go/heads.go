@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/creto-systems/creto/internal/durable"
+	"github.com/creto-systems/creto/ledger/adminhistory"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -60,6 +61,8 @@ var (
 	ErrHeadDamaged = errors.New("the saved checkpoint is corrupt")
 	// ErrHeadBusy: other processes moved on what is remembered, each time that the cluster had been found to extend it.
 	ErrHeadBusy = errors.New("other processes keep updating the saved checkpoint")
+	// ErrRestoreUnconfirmed: the admins whom this client last saw have not signed the cluster's restore. Its new trust file confirms it.
+	ErrRestoreUnconfirmed = adminhistory.ErrUnconfirmed
 )
 
 // Head is a published head of a ledger's spine.
@@ -78,8 +81,9 @@ type Head struct {
 // was. Any other error but ErrHeadNotCompared, ErrHeadBusy and ErrHeadsFull is a reason, too, to rely on nothing: whoever serves a
 // cluster could choose it. Call it once when a client starts, and then as often as a rollback should be noticed.
 //
-// A restore or recovery that the ledger's admins have signed since the remembered head is no
-// contradiction. The trust file can be from before it.
+// A restore or recovery since the remembered head is no contradiction if the admins whom the store
+// last saw have signed it. The trust file can then be from before it. Any other restore needs the
+// restored cluster's trust file, and fails with ErrRestoreUnconfirmed without it.
 func (c *Client) CheckHead(ctx context.Context, s *HeadStore, t *verify.Trust) (Head, error) {
 	for range maxHeadRetries {
 		before, err := s.Head(t.LedgerID)
@@ -98,6 +102,9 @@ func (c *Client) CheckHead(ctx context.Context, s *HeadStore, t *verify.Trust) (
 		}
 		if next.Note != nil {
 			next.Trust = k.trust
+		}
+		if next.Note != nil && err == nil {
+			err = k.saveAdmins(ctx, t, before)
 		}
 		if err != nil || !grown {
 			return next, err

@@ -14,7 +14,9 @@ import (
 
 	"github.com/gofrs/flock"
 
+	"github.com/creto-systems/creto/internal/boundedfile"
 	"github.com/creto-systems/creto/internal/durable"
+	"github.com/creto-systems/creto/ledger/adminhistory"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 )
@@ -23,6 +25,7 @@ import (
 const (
 	maxHeads       = 256 // ledgers whose heads a store keeps
 	headSuffix     = ".checkpoint"
+	adminsSuffix   = ".admins"
 	lockWait       = 10 * time.Millisecond
 	maxHeadRetries = 8 // of a check, while other processes move the head
 )
@@ -34,7 +37,7 @@ var ErrHeadsFull = errors.New("the head store is full")
 // HeadStore remembers the newest head of each ledger that a client was shown, so that a cluster which is rolled back or forked
 // while the client does not run is noticed when it runs again. It is a folder with one checkpoint note for each ledger, named by
 // its id, which `creto verify` reads like any other; a file is replaced whole, under a lock that holds between processes. A crash
-// leaves the old head or the new one. It is safe for concurrent use.
+// leaves the old head or the new one. Beside each is the history of the ledger's admins. It is safe for concurrent use.
 type HeadStore struct{ dir string }
 
 // OpenHeads returns the store in a folder, which is made if it is not there; an empty name is DefaultHeadsDir.
@@ -82,6 +85,40 @@ func (s *HeadStore) Head(ledger nhi.Digest) ([]byte, error) {
 
 func (s *HeadStore) path(ledger nhi.Digest) string {
 	return filepath.Join(s.dir, hex.EncodeToString(ledger[:])+headSuffix)
+}
+
+// adminsPath returns the file of a ledger's saved [verify.RestoreProof].
+func (s *HeadStore) adminsPath(ledger nhi.Digest) string {
+	return filepath.Join(s.dir, hex.EncodeToString(ledger[:])+adminsSuffix)
+}
+
+// known returns what a client with a saved head, which can be nil, knows of the ledger.
+func (s *HeadStore) known(t *verify.Trust, head []byte) (adminhistory.Client, error) {
+	proof, err := boundedfile.Read(s.adminsPath(t.LedgerID), verify.MaxRestoreProof)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return adminhistory.Client{}, fmt.Errorf("read the saved admins: %w", err)
+	}
+	_, note, _ := parseHead(head) // nil if there is none
+	return adminhistory.Client{Trust: t, Head: note, Proof: proof}, nil
+}
+
+// saveAdmins saves a proof that came with an accepted head. before is the head that was saved until then.
+func (s *HeadStore) saveAdmins(ctx context.Context, t *verify.Trust, before, proof []byte) (err error) {
+	if known, err := s.known(t, before); err != nil || !known.ShouldSave(proof) {
+		return err
+	}
+	unlock, err := s.lock(ctx)
+	if err != nil {
+		return notCompared(err)
+	}
+	defer func() { err = errors.Join(err, unlock()) }()
+	if known, err := s.known(t, before); err != nil || !known.ShouldSave(proof) { // another process was faster
+		return err
+	}
+	if err := durable.ReplaceAndSync(s.adminsPath(t.LedgerID), proof, durable.Private); err != nil {
+		return fmt.Errorf("save the admins: %w", err)
+	}
+	return nil
 }
 
 // replaceHead puts next in the place of the head that the caller has compared it with; false: another process was faster.

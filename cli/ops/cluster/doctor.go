@@ -19,6 +19,7 @@ import (
 	"github.com/creto-systems/creto/cli/cmdenv"
 	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/cli/heads"
+	"github.com/creto-systems/creto/ledger/adminhistory"
 	"github.com/creto-systems/creto/ops/doctor"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
@@ -184,7 +185,7 @@ func checkHistory(ctx context.Context, env *cmdenv.Env, report *doctor.Report, a
 		}
 	}
 	if rollback, ok := errors.AsType[*heads.RollbackError](err); ok {
-		h.Accept = rollback.KeepHint()
+		h.Accept, h.Unconfirmed = rollback.KeepHint(), errors.Is(rollback.Err, adminhistory.ErrUnconfirmed)
 	}
 	h.Err = err
 	report.CheckHistory(h)
