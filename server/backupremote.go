@@ -68,6 +68,10 @@ func (s backupSource) Ledger(ctx context.Context) (out backups.Ledger, err error
 	return out, err
 }
 
+func (s backupSource) RestoreProof() ([]byte, error) {
+	return restoreProof(s.ledger, s.logKeyHandovers)
+}
+
 var errNoRemoteBackups = &Error{
 	Kind: KindConflict, Message: "this node has no backups setting",
 	Hint: "set backups in creto.yaml and apply the update to every node, or set it in each node.yaml",

@@ -26,8 +26,7 @@ import (
 // backup took. STEM is NUMBER-TIME-DAYSd, and ends with -restored-ID after a restore.
 //
 // A backup is a base of the log if the empty object state/STEM.log-after-INDEX exists too. Its state
-// and its keyring are then of one snapshot, at that Raft index. That object is written first, so
-// that a cluster that a restore has replaced learns of it before the new base is complete.
+// and its keyring are then of one snapshot, at that Raft index. That object is written first.
 const (
 	stateDir     = "/state"
 	keyringDir   = "/keyrings"

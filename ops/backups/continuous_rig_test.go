@@ -239,9 +239,14 @@ func (c *liveCluster) LedgerTime() (time.Time, error)          { return time.Now
 
 func (c *liveCluster) Ledger(context.Context) (l Ledger, _ error) {
 	c.change(func() {
-		l = Ledger{ID: c.f.LedgerID, Restore: c.restore, Restored: c.restored, Resumed: c.restored, HasTenant: true, Level: level.Supported, KeyringLifetime: 35 * day}
+		l = Ledger{ID: c.f.LedgerID, Restore: c.restore, Restored: c.restored, HasTenant: true, Level: level.Supported, KeyringLifetime: 35 * day}
 	})
 	return l, nil
+}
+
+func (c *liveCluster) RestoreProof() (proof []byte, _ error) {
+	c.change(func() { _, proof = describeRestore(c.f) })
+	return proof, nil
 }
 
 func (c *liveCluster) Open(context.Context, backup.Content) (io.ReadCloser, error) {

@@ -78,6 +78,7 @@ type logWriter struct {
 	needBase func()
 
 	lister   lister
+	proofs   proofs
 	unusable unusableLogs
 
 	turn chan struct{} // full while a flush runs; it guards head
@@ -97,7 +98,7 @@ type logHead struct {
 
 func newLogWriter(cfg RemoteConfig, needBase func()) *logWriter {
 	w := &logWriter{
-		RemoteConfig: cfg, needBase: needBase, lister: lister{bucket: cfg.Bucket},
+		RemoteConfig: cfg, needBase: needBase, lister: lister{bucket: cfg.Bucket}, proofs: proofs{bucket: cfg.Bucket, cluster: cfg.Cluster},
 		turn: make(chan struct{}, 1), started: make(chan struct{}, 1), awaited: make(chan struct{}, 1),
 	}
 	w.unusable.clear()
@@ -199,7 +200,7 @@ func (w *logWriter) extend(ctx context.Context) (base entry, logs logRanges, at 
 	}
 	listed, err := w.lister.listNew(ctx, l, w.head)
 	if err == nil {
-		err = w.checkReplaced(listed, l)
+		err = w.checkReplaced(ctx, listed, l)
 	}
 	if err != nil {
 		return base, nil, at, err
@@ -227,9 +228,9 @@ func (w *logWriter) extend(ctx context.Context) (base entry, logs logRanges, at 
 }
 
 // checkReplaced records in the status if a restore has replaced the cluster. checkRollback clears that.
-func (w *logWriter) checkReplaced(listed *listing, l Ledger) error {
-	err := listed.checkReplaced(l)
-	if err != nil {
+func (w *logWriter) checkReplaced(ctx context.Context, listed *listing, l Ledger) error {
+	err := w.proofs.checkReplaced(ctx, listed, l)
+	if errors.Is(err, ErrReplaced) {
 		w.update(func(st *logStatus) { st.superseded, st.evidence = err, "" })
 	}
 	return err

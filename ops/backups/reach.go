@@ -2,7 +2,6 @@ package backups
 
 import (
 	"context"
-	"encoding/hex"
 	"time"
 
 	"github.com/creto-systems/creto/internal/bucket"
@@ -51,8 +50,7 @@ func (l *Ledger) ReadRestore(snap *ledger.Snapshot) error {
 			restore, ok = ledger.UnrecordedRestore(system)
 		}
 		if ok {
-			l.Restore = hex.EncodeToString(restore.Statement[:4])
-			l.Restored, l.Resumed = time.Unix(0, restore.Prepared), time.Unix(0, max(restore.Prepared, restore.Resumed))
+			l.Restore, l.Restored = restoreID(restore.Statement), time.Unix(0, restore.Prepared)
 		}
 		return nil
 	})

@@ -39,19 +39,20 @@ type Cluster interface {
 	Leading() bool
 	// Ledger describes the ledger with everything that the cluster has committed.
 	Ledger(ctx context.Context) (Ledger, error)
+	// RestoreProof returns the ledger's encoded verify.RestoreProof.
+	RestoreProof() ([]byte, error)
 }
 
 // Ledger is what decides the names and the schedule of remote backups.
 type Ledger struct {
 	ID nhi.Digest
 	// Restore identifies the last restore or recovery, in hexadecimal. It is empty before the first.
-	Restore string
-	// Restored is when an operator prepared it, and Resumed when the cluster recorded it, if that is later.
-	Restored, Resumed time.Time
-	HasTenant         bool
-	Level             uint32
-	KeyringLifetime   time.Duration
-	StateBytes        int64 // on this node's disk
+	Restore         string
+	Restored        time.Time // when an operator prepared it
+	HasTenant       bool
+	Level           uint32
+	KeyringLifetime time.Duration
+	StateBytes      int64 // on this node's disk
 }
 
 // RemoteConfig configures a [Remote].
@@ -273,11 +274,14 @@ func (r *Remote) attempt(ctx context.Context, requested, elected bool) ([]entry,
 	all, logs := listed.all, listed.logs
 	last, continuous := newestOf(all, ledger.Restore), ledger.Level >= logLevel
 	r.observe(last)
-	if err := cmp.Or(r.log.checkReplaced(listed, ledger), r.Superseded(), checkLock(ctx, r.cfg.Bucket)); err != nil {
+	if err := cmp.Or(r.log.checkReplaced(ctx, listed, ledger), r.Superseded(), checkLock(ctx, r.cfg.Bucket)); err != nil {
 		return nil, nil, err
 	}
 	if !ledger.HasTenant {
 		return nil, nil, ErrNoTenant
+	}
+	if err := r.log.proofs.publish(ctx, ledger); err != nil {
+		return nil, nil, fmt.Errorf("write the restore proof: %w", err)
 	}
 	takeover := elected && time.Since(last.at) >= takeoverAge && last.took <= slowBackup
 	isDue := takeover || due(last, ledger)

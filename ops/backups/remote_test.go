@@ -40,6 +40,8 @@ func (c *fakeCluster) is(flag *bool) (set bool) {
 func (c *fakeCluster) Leading() bool                               { return !c.is(&c.follower) }
 func (c *fakeCluster) HasObjectLock(context.Context) (bool, error) { return c.is(&c.locked), nil }
 
+func (c *fakeCluster) RestoreProof() ([]byte, error) { return nil, nil }
+
 func (c *fakeCluster) Ledger(context.Context) (l Ledger, _ error) {
 	c.change(func() { l = c.ledger })
 	return l, nil
@@ -274,7 +276,7 @@ func TestRemoteKeyringsExpire(t *testing.T) {
 		c.seed(t, entry{number: 2, at: now.Add(-8 * day), lifetime: 35 * day})
 		c.seed(t, entry{number: 3, at: now.Add(-7*day + expiryMargin + 2*time.Minute), lifetime: 7 * day})
 		c.seed(t, entry{number: 4, at: now.Add(99 * day), lifetime: 35 * day}) // by a wrong clock
-		c.ledger.Restore, c.ledger.Resumed = "0b", now
+		c.ledger.Restore, c.ledger.Restored = "0b", now
 		c.locked, c.stuck = true, true
 		r := c.run(t)
 		if got := r.Status().OverdueKeyrings; got != 2 {

@@ -5,58 +5,121 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/ledgertest"
+	"github.com/creto-systems/creto/ops/lineage"
 )
 
+// describeRestore returns a fixture's last restore and its proof.
+func describeRestore(f *ledgertest.Fixture) (l Ledger, proof []byte) {
+	snap := f.Read()
+	defer snap.Close()
+	l.ID = f.LedgerID
+	orPanic(0, l.ReadRestore(snap))
+	return l, orPanic(lineage.RestoreProof(snap, nil))
+}
+
+// restoredCopy restores the cluster's state elsewhere.
+func (c *liveCluster) restoredCopy() (l Ledger, proof []byte) {
+	c.change(func() {
+		other := *c.f
+		other.Restore(c.f.Backup())
+		l, proof = describeRestore(&other)
+	})
+	return l, proof
+}
+
 func TestReplacedClusterWritesNothing(t *testing.T) {
-	for name, object := range map[string]func(dir string) string{
-		"incomplete base": func(dir string) string {
-			return entry{dir: dir, number: 2, index: 1, at: time.Now(), lifetime: 35 * day, restore: "0a1b"}.baseMarker()
-		},
-		"log object": func(dir string) string {
-			return logRange{dir: dir, from: 1, to: 1, start: time.Now(), end: time.Now(), lifetime: 35 * day, restore: "0a1b"}.name()
-		},
-	} {
-		t.Run(name, func(t *testing.T) {
-			live(t, func(t *testing.T, c *liveCluster) {
-				r := c.start()
-				c.minute("ada")
-				other := object(ledgerDir(c.f.LedgerID))
-				put(t, c, other)
-				if name == "log object" { // only a complete listing has it
-					advance(relistInterval + checkInterval)
-				}
-				before := orPanic(c.List(t.Context(), ""))
-				last := c.minute("bob")
-				_, _, err := r.Write(t.Context())
-				if !errors.Is(err, ErrReplaced) || !errors.Is(r.Superseded(), ErrReplaced) || !errors.Is(r.Await(t.Context(), last), ErrPending) {
-					t.Errorf("got %v and %v, want a replaced cluster", err, r.Superseded())
-				}
-				if after := orPanic(c.List(t.Context(), "")); !slices.Equal(before, after) {
-					t.Errorf("got %v, want the bucket unchanged", after)
-				}
-				c.lose(c.file(other))
-				advance(relistInterval + 2*checkInterval)
-				if err := r.Superseded(); err != nil {
-					t.Errorf("got %v without the object, want no alarm", err)
-				}
-			})
-		})
+	live(t, func(t *testing.T, c *liveCluster) {
+		r := c.start()
+		c.minute("ada")
+		other, proof := c.restoredCopy()
+		orPanic(0, c.Create(t.Context(), proofName(other), proof, time.Now()))
+		before := orPanic(c.List(t.Context(), ""))
+		last := c.minute("bob")
+		_, _, err := r.Write(t.Context())
+		if !errors.Is(err, ErrReplaced) || !errors.Is(r.Superseded(), ErrReplaced) || !errors.Is(r.Await(t.Context(), last), ErrPending) {
+			t.Errorf("got %v and %v, want a replaced cluster", err, r.Superseded())
+		}
+		if after := orPanic(c.List(t.Context(), "")); !slices.Equal(before, after) {
+			t.Errorf("got %v, want the bucket unchanged", after)
+		}
+		c.lose(c.file(proofName(other)))
+		advance(2 * checkInterval)
+		if err := r.Superseded(); err != nil {
+			t.Errorf("got %v without the object, want no alarm", err)
+		}
+	})
+}
+
+func TestUnsignedObjectsDoNotStopAgents(t *testing.T) {
+	live(t, func(t *testing.T, c *liveCluster) {
+		r := c.start()
+		c.minute("ada")
+		dir, now := ledgerDir(c.f.LedgerID), time.Now()
+		other, proof := c.restoredCopy()
+		proof[len(proof)-1] ^= 1 // an admin's signature
+		orPanic(0, c.Create(t.Context(), proofName(other), proof, now))
+		put(t, c,
+			entry{dir: dir, number: 2, index: 1, at: now, lifetime: 35 * day, restore: "0a1b"}.baseMarker(),
+			logRange{dir: dir, from: 1, to: 1, start: now, end: now, lifetime: 35 * day, restore: "0a1b"}.name(),
+			proofName(Ledger{ID: c.f.LedgerID, Restore: "0a1b"}))
+		advance(relistInterval + checkInterval)
+		if err := errors.Join(r.Await(t.Context(), c.minute("bob")), r.Superseded()); err != nil {
+			t.Errorf("got %v, want a cluster that works", err)
+		}
+		wantError(t, r.Status().Err, ErrOtherWriter.Error())
+	})
+}
+
+func TestRestoredClusterKeepsItsProofInTheBucket(t *testing.T) {
+	live(t, func(t *testing.T, c *liveCluster) {
+		c.f.Restore(c.f.Backup())
+		own, proof := describeRestore(c.f)
+		c.restore, c.restored = own.Restore, own.Restored
+		for range 2 {
+			r := c.start()
+			advance(2 * checkInterval)
+			if got := orPanic(c.Get(t.Context(), proofName(own), 1<<20)); !slices.Equal(got, proof) || r.Superseded() != nil {
+				t.Fatalf("got %d bytes and %v, want the proof", len(got), r.Superseded())
+			}
+			c.damage(c.file(proofName(own)))
+		}
+	})
+}
+
+func TestWhichRestoreIsLater(t *testing.T) {
+	f := ledgertest.New(t)
+	restore := func(backup []byte, skew time.Duration) *signedRestore {
+		f.Advance(time.Hour)
+		f.Restore(backup, func(c *ledger.Continuation) { c.Created += int64(skew) })
+		_, proof := describeRestore(f)
+		return verifyProof(proof, f.LedgerID)
+	}
+	backup := f.Backup()
+	abandoned, second := restore(backup, 0), restore(backup, 0)
+	all := []*signedRestore{nil, abandoned, second, restore(f.Backup(), -90*time.Minute)} // the last clock is behind
+	for i, own := range all {
+		for j, other := range all {
+			if other != nil && other.replaces(own) != (j > i) {
+				t.Errorf("restore %d replaces %d: got %t", j, i, j <= i)
+			}
+		}
 	}
 }
 
-func TestWhichClusterIsReplaced(t *testing.T) {
+func TestOtherWriter(t *testing.T) {
 	now := time.Now()
 	minute := func(n int) time.Time { return now.Add(time.Duration(n-60) * time.Minute) }
 	for name, c := range map[string]struct {
-		objects               map[string][]int // by restore, the minutes in which they were written
-		replaced, otherWriter bool
+		objects map[string][]int // by restore, the minutes in which they were written
+		want    bool
 	}{
 		"before its first object":  {objects: map[string][]int{"": {0}, "0a": {5, 9}}},
-		"old cluster still writes": {objects: map[string][]int{"0a": {5, 50}, "0b": {20}}, otherWriter: true},
-		"first cluster is back":    {objects: map[string][]int{"": {50}, "0b": {20}}, otherWriter: true},
-		"old cluster is pruned":    {objects: map[string][]int{"0a": {15}, "0b": {20}}, otherWriter: true},
-		"later restore":            {objects: map[string][]int{"0b": {20, 50}, "0c": {30}}, replaced: true, otherWriter: true},
-		"own objects are pruned":   {objects: map[string][]int{"0c": {30}}, replaced: true, otherWriter: true},
+		"old cluster still writes": {objects: map[string][]int{"0a": {5, 50}, "0b": {20}}, want: true},
+		"first cluster is back":    {objects: map[string][]int{"": {50}, "0b": {20}}, want: true},
+		"later restore":            {objects: map[string][]int{"0b": {20, 50}, "0c": {30}}, want: true},
 	} {
 		var l listing
 		for restore, minutes := range c.objects {
@@ -64,9 +127,8 @@ func TestWhichClusterIsReplaced(t *testing.T) {
 				l.logs = append(l.logs, logRange{restore: restore, end: minute(n)})
 			}
 		}
-		own := Ledger{Restore: "0b", Restored: minute(10), Resumed: minute(11)}
-		if replaced, other := l.checkReplaced(own), l.checkOtherWriter(own); (replaced != nil) != c.replaced || (other != nil) != c.otherWriter {
-			t.Errorf("%s: got %v and %v", name, replaced, other)
+		if err := l.checkOtherWriter(Ledger{Restore: "0b", Restored: minute(10)}); (err != nil) != c.want {
+			t.Errorf("%s: got %v", name, err)
 		}
 	}
 }

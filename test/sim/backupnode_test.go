@@ -65,6 +65,9 @@ func (n backupNode) Snapshot(ctx context.Context) (*ledger.Snapshot, error) {
 	return n.log.Read()
 }
 
+// RestoreProof is never called, because Ledger names no restore.
+func (n backupNode) RestoreProof() ([]byte, error) { return nil, nil }
+
 func (n backupNode) Ledger(ctx context.Context) (backups.Ledger, error) {
 	snap, err := n.Snapshot(ctx)
 	if err != nil {
