@@ -265,6 +265,10 @@ func (s *Server) open() error {
 	if s.opt.Clock == nil && s.identity.Genesis.Test {
 		s.clock = new(timekeeper.TestClock) // what creto init --test promises
 	}
+	// This precedes the certificates, which a restore with a wrong clock has also dated in the future.
+	if err := s.cfg.ConfirmRestoreTime(s.opt.started); err != nil {
+		return err
+	}
 	// Certificates live by the machine's time, also where the ledger's clock is moved by hand.
 	if err := s.openSource(); err != nil {
 		return err

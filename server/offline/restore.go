@@ -200,6 +200,9 @@ func (c *RestoreConfig) restoreInto(dir string, k int) (_ *backup.Backup, err er
 	if err != nil {
 		return nil, err
 	}
+	if err := cfg.WriteRestoreTime(c.Now); err != nil {
+		return nil, err
+	}
 	state, err := os.Open(c.Backup)
 	if err != nil {
 		return nil, err
