@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/creto-systems/creto/access/change"
 	changerequest "github.com/creto-systems/creto/access/change/request"
@@ -36,6 +37,8 @@ type restorePage struct {
 	ledger.Restore
 	Pending bool
 
+	// Coverage says what the restore has read, after what any earlier one without a review has.
+	Coverage     []string
 	Changes      []lostChange
 	Warnings     []restorereview.Item
 	Notes        []string
@@ -80,17 +83,33 @@ func (c restorePages) read(r *request) (p *restorePage, _ error) {
 			return nil
 		}
 		preview := changepreview.Config{View: state.View, Kind: c.cfg.Kind, Admin: r.Human, Now: r.Now}
-		for _, item := range restorereview.Items(state.View, review) {
+		items := restorereview.Items(state.View, review)
+		for _, item := range items {
 			p.addItem(state, preview, item)
 		}
+		p.Coverage = coverageOf(items, p.Restore)
 		p.addOpenWork(state)
 		return nil
 	})
 }
 
+func coverageOf(items []restorereview.Listed, last ledger.Restore) (texts []string) {
+	hasRead := false
+	for _, item := range items {
+		if item.Class == restorereview.Coverage {
+			texts, hasRead = append(texts, item.Text), item.ID > last.Index
+		}
+	}
+	if !hasRead {
+		texts = append(texts, restorereview.NothingRead(time.Unix(0, last.Cutoff)))
+	}
+	return texts
+}
+
 func (p *restorePage) addItem(state *approvalapi.State, preview changepreview.Config, item restorereview.Listed) {
 	item.Text = withNames(state, item.Text)
 	switch item.Class {
+	case restorereview.Coverage:
 	case restorereview.Note:
 		p.Notes = append(p.Notes, item.Text)
 	case restorereview.Warning:

@@ -13,6 +13,7 @@ import (
 	"github.com/creto-systems/creto/nhi/authz/roles"
 	"github.com/creto-systems/creto/oversight"
 	"github.com/creto-systems/creto/oversight/kind"
+	"github.com/creto-systems/creto/oversight/restorereview"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
@@ -31,6 +32,12 @@ func TestPagesExplainARestore(t *testing.T) {
 		ReconcileBody: &meter.ReconcileBody{OnlyProvider: 200},
 		Gaps:          []modelcall.Gap{{Cause: "restore", From: time.Unix(0, cutoff), To: time.Unix(60, cutoff)}},
 	}}}
+	read := []restorereview.Listed{{ID: 5, Item: &restorereview.Item{Class: restorereview.Coverage, Text: "The restore read the archive"}}}
+	review := func(index uint64, items []restorereview.Listed) *restorePage {
+		last := ledger.Restore{Index: index, Cutoff: cutoff}
+		return &restorePage{Restore: last, Pending: true, Coverage: coverageOf(items, last)}
+	}
+	const unchecked = "no later backups and no archive, so everything after 2027-01-15 08:00:00 UTC is unchecked"
 	for _, c := range []struct {
 		page, block string
 		data        any
@@ -42,6 +49,9 @@ func TestPagesExplainARestore(t *testing.T) {
 		{"queue", "content", &queuePage{Rows: []queueRow{{Approval: later}}}, kind.RepeatNotice(cutoff)},
 		{"controls", "content", controls, "it no longer votes"},
 		{"controls", "content", controls, "By a restore"},
+		{"restore", "content", review(4, nil), unchecked},
+		{"restore", "content", review(4, read), "The restore read the archive"},
+		{"restore", "content", review(9, read), unchecked}, // only an earlier restore has read anything
 		{"spend", "content", spend, "A restore lost the calls from <time"},
 	} {
 		var html strings.Builder

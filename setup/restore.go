@@ -17,6 +17,7 @@ import (
 	"github.com/creto-systems/creto/ledger/keyring"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi/keyfile"
+	"github.com/creto-systems/creto/ops/lostevents"
 	"github.com/creto-systems/creto/server/datadir"
 	"github.com/creto-systems/creto/server/offline"
 	"github.com/creto-systems/creto/setup/consent"
@@ -85,6 +86,7 @@ func (s restorer) write(ctx context.Context, source string, until time.Time) err
 	}
 	made, err := s.restoreInto(ctx, b, offline.RestoreConfig{
 		Dir: staged.path(), Nodes: s.File.Nodes(), Backups: s.File.Backups, Archive: s.File.Archive, Trusts: append([]*verify.Trust{b.trust}, b.otherTrusts...),
+		Setup: describeSetup(s.recovery),
 	}, scratch)
 	if err == nil {
 		s.recovery.OldCAs = append(s.recovery.OldCAs, bytes.Join([][]byte{s.recovery.CACert, s.recovery.CAKey}, nil))
@@ -105,6 +107,7 @@ func (s restorer) write(ctx context.Context, source string, until time.Time) err
 		return err
 	}
 	s.Log("Restored %s, %s.", b.name, describeAge(made))
+	s.Log("%s", made.Coverage)
 	if err := checkHasTenant(made); err != nil {
 		s.Log("warning: %v", err)
 	}
@@ -117,6 +120,24 @@ func (s restorer) write(ctx context.Context, source string, until time.Time) err
 		}
 	}
 	return nil
+}
+
+// describeSetup returns the keys that the rotation after a restore replaces or revokes again.
+func describeSetup(r *recovery.File) *lostevents.Setup {
+	s := &lostevents.Setup{Authority: r.Authority.ID}
+	for _, current := range []keyfile.Key{r.Authority, r.Gateway} {
+		for age, key := range r.KeysOf(current) {
+			private, err := key.Private()
+			if err != nil { // setup cannot use it, so the review lists its events
+				continue
+			}
+			id := private.Public().ID()
+			if s.Keys = append(s.Keys, id); age > 0 && current.ID == r.Gateway.ID {
+				s.Revokes = append(s.Revokes, id)
+			}
+		}
+	}
+	return s
 }
 
 // keepRecoveryIfRunning copies the recovery file if the old cluster still works, because the restore

@@ -43,15 +43,16 @@ type changes struct {
 	view   ledger.View // of the backup
 	cutoff int64
 	shared uint64 // the size of the log that the backup and the current branch have in common
+	setup  setupRuns
 
 	list       []change
 	counts     map[string]int  // by kind, including those above maxChanges
 	restricted map[string]bool // the subjects of list
 }
 
-func newChanges(view ledger.View, cutoff int64) *changes {
+func newChanges(view ledger.View, cutoff int64, setup *Setup) *changes {
 	return &changes{
-		view: view, cutoff: cutoff, shared: view.NextIndex(),
+		view: view, cutoff: cutoff, shared: view.NextIndex(), setup: setupRuns{Setup: setup},
 		counts: make(map[string]int), restricted: make(map[string]bool),
 	}
 }
@@ -61,6 +62,7 @@ func (c *changes) add(e *segment.Event) error {
 	if lost.Records(e.Leaf.Kind) {
 		return nil
 	}
+	c.setup.observe(e)
 	found, err := c.describe(e)
 	_, byRestore := nhi.LostUsageIndex(e.Leaf.Token)
 	if found != nil && !(byRestore && c.restricted[found.subject]) { // an earlier restore only repeats a stop
@@ -72,7 +74,7 @@ func (c *changes) add(e *segment.Event) error {
 
 // addUnconfirmed lists an event that the ledger may have refused. The restore does not repeat it.
 func (c *changes) addUnconfirmed(e *segment.Event) {
-	if found, _ := c.describe(e); found != nil {
+	if found, _ := c.describe(e); found != nil && found.Text != "" {
 		found.Class = restorereview.Unconfirmed
 		c.list = append(c.list, change{Item: found.Item})
 	}
@@ -95,6 +97,9 @@ func (c *changes) describe(e *segment.Event) (*change, error) {
 	}
 	ev := &event{Event: e, encoded: encoded, body: body, changes: c}
 	r := ruleFor(ev)
+	if c.setup.repeats(ev) {
+		r = rule{subject: r.subject, lifts: true}
+	}
 	subject, _ := c.render(r.subject, body)
 	text, known := c.render(r.text, body)
 	if r.lifts && !c.restricted[subject] || !known && r.onlyKnown {

@@ -73,7 +73,7 @@ func (w *world) withChanges(fn func(c *changes)) {
 	snap := w.Read()
 	defer snap.Close()
 	view := must(snap.View(must(snap.Tenant(w.Tenant))))
-	fn(newChanges(view, snap.Time()))
+	fn(newChanges(view, snap.Time(), nil))
 }
 
 // fill gives a value to every field that a phrase can name.

@@ -40,6 +40,7 @@ type world struct {
 	t           *testing.T
 	dir         string
 	ada, bo, cy *ledgertest.Identity
+	coverage    Coverage // of the last restore
 }
 
 func newWorld(t *testing.T) *world {
@@ -87,8 +88,9 @@ func (w *world) suspend(who *ledgertest.Identity) {
 func (w *world) restore(backup []byte, c Config) (report Tenant) {
 	w.RestoreRecording(backup, nil, nil, func(log *restorelog.Writer, restored *ledger.Snapshot) {
 		c.Log, c.Backup = log, restored
-		if reports := must(Record(w.t.Context(), c)); len(reports) > 0 {
-			report = reports[0]
+		all := must(Record(w.t.Context(), c))
+		if w.coverage = all.Coverage; len(all.Tenants) > 0 {
+			report = all.Tenants[0]
 		}
 	})
 	return report

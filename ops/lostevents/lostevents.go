@@ -28,15 +28,18 @@ type Config struct {
 	Backup *ledger.Snapshot // before the restore
 	Log    *restorelog.Writer
 
-	Later      []*ledger.Snapshot // verified later states, the earliest cluster first
-	Keys       keyring.KEK        // opens their addenda
-	Unreplayed []*ledger.Command  // committed later, with unknown outcomes
+	ReadBackups bool               // the caller has looked for later backups, even if there were none
+	Later       []*ledger.Snapshot // verified later states, the earliest cluster first
+	Keys        keyring.KEK        // opens their addenda
+	Unreplayed  []*ledger.Command  // committed later, with unknown outcomes
 
 	Archive string          // a bucket URL, or empty
 	Trusts  []*verify.Trust // verify the archive; the first is the most likely to
 
 	// Problems say what the caller could not read. Every tenant's review shows them.
 	Problems []string
+
+	Setup *Setup // nil unless `creto setup` makes the restore
 }
 
 // Tenant is what a restore has listed for a tenant's review. Its JSON form is stable.
@@ -48,9 +51,15 @@ type Tenant struct {
 	Items   []restorereview.Item `json:"items,omitempty"`
 }
 
-// Record returns the tenants that have any item. A restore must not depend on the archive, so what
+// Report is the result of [Record].
+type Report struct {
+	Tenants  []Tenant // that have any item
+	Coverage Coverage // that all tenants have
+}
+
+// Record writes each tenant's lost events and review. A restore must not depend on the archive, so what
 // cannot be read becomes a warning. An error means that the new log cannot be written.
-func Record(ctx context.Context, c Config) (reports []Tenant, _ error) {
+func Record(ctx context.Context, c Config) (*Report, error) {
 	store, segments, err := c.openArchive(ctx)
 	if err != nil {
 		c.Problems = append(c.Problems, err.Error())
@@ -63,26 +72,31 @@ func Record(ctx context.Context, c Config) (reports []Tenant, _ error) {
 	if err != nil {
 		return nil, err
 	}
+	report, isFirst := &Report{Coverage: c.coverage()}, true
 	for _, tenant := range tenants {
 		delete(newer, tenant.ID)
 		if !c.Log.Restores(tenant.ID) {
 			continue
 		}
 		h := history{store: store, trusts: c.Trusts, tenant: tenant.ID, names: segments[tenant.ID], cutoff: c.Backup.Time()}
-		t, err := c.recordTenant(ctx, tenant, h)
+		t, coverage, err := c.recordTenant(ctx, tenant, h)
 		if err != nil {
 			return nil, fmt.Errorf("tenant %s: %w", tenant.ID, err)
 		}
 		if len(t.Items) > 0 {
-			reports = append(reports, t)
+			report.Tenants = append(report.Tenants, t)
 		}
+		if !isFirst {
+			coverage = coverage.intersect(report.Coverage)
+		}
+		report.Coverage, isFirst = coverage, false
 	}
 	for _, id := range slices.SortedFunc(maps.Keys(newer), compareIDs) {
-		reports = append(reports, Tenant{Tenant: id.String(), Items: []restorereview.Item{
+		report.Tenants = append(report.Tenants, Tenant{Tenant: id.String(), Items: []restorereview.Item{
 			warning("the backup lacks this tenant: it was created later, or is of another ledger"),
 		}})
 	}
-	return reports, nil
+	return report, nil
 }
 
 // openArchive returns a nil bucket if there is no archive to read.
@@ -123,18 +137,18 @@ func (c *Config) laterTenants(segments map[nhi.ID][]string) (map[nhi.ID]bool, er
 	return ids, nil
 }
 
-func (c *Config) recordTenant(ctx context.Context, tenant ledger.Tenant, h history) (t Tenant, _ error) {
+func (c *Config) recordTenant(ctx context.Context, tenant ledger.Tenant, h history) (t Tenant, coverage Coverage, _ error) {
 	view, err := c.Backup.View(tenant)
 	if err != nil {
-		return t, err
+		return t, coverage, err
 	}
 	head, err := c.Backup.Head(tenant.Slot)
 	if err != nil {
-		return t, err
+		return t, coverage, err
 	}
 	archive, err := c.Backup.ArchiveStatus(tenant.Slot)
 	if err != nil {
-		return t, err
+		return t, coverage, err
 	}
 	h.size, h.root, h.archived, h.problems = head.Size, head.Root, archive.To > 0, slices.Clone(c.Problems)
 	r := newTenantReader(c, view, h)
@@ -143,10 +157,14 @@ func (c *Config) recordTenant(ctx context.Context, tenant ledger.Tenant, h histo
 			return err
 		}
 		t = Tenant{Tenant: tenant.ID.String(), Events: uint64(len(r.listed)), Through: r.through}
-		t.Items, err = writeItems(c.Log, tenant.ID, r.changes.final(), r.notes())
+		coverage = r.coverage()
+		if t.Items, err = writeItems(c.Log, tenant.ID, r.changes.final(), r.notes()); err != nil || !coverage.Backups && !coverage.Archive {
+			return err
+		}
+		_, err = writeItems(c.Log, tenant.ID, nil, []restorereview.Item{{Class: restorereview.Coverage, Text: coverage.String()}})
 		return err
 	})
-	return t, err
+	return t, coverage, err
 }
 
 func bodyOf(e *segment.Event) ([]byte, error) {

@@ -77,16 +77,10 @@ var (
 		say("Set the legal hold {id}", "creto retention hold[ --reason {reason}]"))
 )
 
-// unlessSetupDid starts the advice about a key that `creto setup --rotate-keys` can have replaced.
-const unlessSetupDid = "nothing for a key of creto.recovery, which setup replaces again; otherwise "
-
 func revocation(e *event) rule {
 	r := say("Revoked[ the key {key} of] {id:identity}", "creto identity revoke {id}[ --key-id {key}]"+statusFlags)
-	switch {
-	case !e.has("key"):
+	if !e.has("key") {
 		r.subject = "status {id}"
-	case e.body["reason"] == "superseded":
-		r.repeat = unlessSetupDid + r.repeat
 	}
 	return r
 }
@@ -105,7 +99,7 @@ var rules = map[string]func(*event) rule{
 	registry.KindResume: suspension, registry.KindResumed: suspension,
 	registry.KindRevoke: revocation, registry.KindRevoked: revocation,
 	registry.KindRotate: func(*event) rule {
-		return say("Replaced the key of {id:identity}", unlessSetupDid+"copy the *.old file over the key file, and run creto key rotate")
+		return say("Replaced the key of {id:identity}", "copy the *.old file over the key file, and run creto key rotate")
 	},
 
 	ledger.KindRoleSet: roleRule,

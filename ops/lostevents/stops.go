@@ -16,7 +16,7 @@ import (
 // maxStepBytes leaves room for the rest of an item in its event.
 const maxStepBytes = 32 << 10
 
-// stopReason is the reason of a suspension that stands in for a later revocation or suspension.
+// stopReason is the reason with which a restore suspends an identity that was revoked or suspended later.
 const stopReason = "stopped before a restore"
 
 // isStop reports whether the restricting events of a kind end somebody's access, or keep data.

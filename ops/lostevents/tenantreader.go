@@ -25,16 +25,17 @@ type tenantReader struct {
 	recorder *lost.Recorder
 
 	// listed has the commit times of the events so far. Two branches share their first ones.
-	listed    map[int64]bool
-	through   time.Time
-	summaries []lost.Summary
-	failed    error // of the new log
+	listed      map[int64]bool
+	through     time.Time
+	readArchive bool // to the end of the first branch
+	summaries   []lost.Summary
+	failed      error // of the new log
 }
 
 func newTenantReader(c *Config, view ledger.View, h history) *tenantReader {
 	return &tenantReader{
 		cfg: c, view: view, start: h, main: h, listed: make(map[int64]bool),
-		changes: newChanges(view, h.cutoff), recorder: lost.NewRecorder(c.Log, view),
+		changes: newChanges(view, h.cutoff, c.Setup), recorder: lost.NewRecorder(c.Log, view),
 	}
 }
 
@@ -44,7 +45,9 @@ func (r *tenantReader) read(ctx context.Context) (err error) {
 		return err
 	}
 	if r.main.store != nil {
-		r.noteProblem(r.main.follow(ctx, r.add))
+		err := r.main.follow(ctx, r.add)
+		r.readArchive = err == nil
+		r.noteProblem(err)
 	}
 	others := slices.Clone(r.later)
 	if i := slices.IndexFunc(others, func(l *laterLog) bool { return l.extends(r.main.size, r.main.root) }); i >= 0 {
@@ -116,6 +119,7 @@ func (r *tenantReader) follow(l *laterLog, from uint64, add func(*segment.Event)
 }
 
 func (r *tenantReader) finishBranch() {
+	r.changes.setup.to = 0 // a run does not continue in another branch
 	summary, err := r.recorder.Finish(len(r.main.problems) == 0)
 	r.summaries, r.failed = append(r.summaries, summary), errors.Join(r.failed, err)
 }
@@ -182,6 +186,15 @@ func (r *tenantReader) readUnreplayed(c *ledger.Command) {
 			}
 		}
 	}
+}
+
+func (r *tenantReader) coverage() Coverage {
+	c := r.cfg.coverage()
+	if r.through.After(c.Through) {
+		c.Through = r.through
+	}
+	c.Archive, c.HasGaps = r.readArchive, len(r.main.problems) > 0
+	return c
 }
 
 // notes returns what was recorded again, and the warnings.

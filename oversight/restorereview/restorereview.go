@@ -7,6 +7,7 @@ package restorereview
 
 import (
 	"encoding/binary"
+	"time"
 
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/level"
@@ -26,7 +27,7 @@ const (
 // itemPrefix starts the keys of items in ledger.TableRestore. The index of the item's leaf follows.
 const itemPrefix = "item"
 
-// Item is a lost change, a warning, or a note about what the restore has recorded again.
+// Item is a lost change, a warning, or a note about what the restore has read or recorded again.
 type Item struct {
 	Class Class `cbor:"1,keyasint" json:"class"`
 	Time  int64 `cbor:"2,keyasint,omitzero" json:"time_ns,omitzero,string"` // in the lost log
@@ -51,7 +52,17 @@ const (
 	Unconfirmed Class = "unconfirmed" // it was sent, but its outcome is unknown
 	Warning     Class = "warning"     // something could not be read or recorded
 	Note        Class = "note"        // it needs no decision
+	Coverage    Class = "coverage"    // which later events were read; without one, none were
 )
+
+// TimeLayout is the format of times in the text of a Coverage item.
+const TimeLayout = "2006-01-02 15:04:05 UTC"
+
+// NothingRead is the text for a restore that has no Coverage item.
+func NothingRead(cutoff time.Time) string {
+	return "The restore read no later backups and no archive, so everything after " + cutoff.UTC().Format(TimeLayout) +
+		" is unchecked. Look in your own records for later revocations, stops, holds, erasures and invoices."
+}
 
 // Step is an event without a signer.
 type Step struct {
@@ -135,7 +146,7 @@ func decideItem(v ledger.View, ev *ledger.Event) ledger.Decision {
 	if err != nil {
 		return ledger.Decision{Outcome: verify.OutcomeInvalid}
 	}
-	if item.Class != Note && item.Class != Warning {
+	if item.Class != Note && item.Class != Warning && item.Class != Coverage {
 		review.Changes++
 	}
 	return ledger.Decision{Writes: []ledger.Write{rows.Put(ledger.TableRestore, itemKey(v.NextIndex()), item), review.Write()}}

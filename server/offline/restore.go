@@ -59,6 +59,8 @@ type RestoreConfig struct {
 	Backups, Archive string
 	// Trusts verify those events. The first is the backup's, and the others are of earlier restores.
 	Trusts []*verify.Trust
+	// Setup is set if `creto setup` makes the restore.
+	Setup *lostevents.Setup
 
 	Random io.Reader // default crypto/rand
 	Now    time.Time // default now
@@ -82,6 +84,8 @@ type RestoreResult struct {
 	Rotate keyring.ID
 	Cutoff time.Time           // the backup's last commit time
 	Lost   []lostevents.Tenant // what each tenant's review lists
+	// Coverage says what was read of the time after Cutoff, for all tenants.
+	Coverage lostevents.Coverage
 }
 
 // PrepareRestore makes the directories of a new cluster that has a backup's state: new nodes, a new certificate authority, a new log key.

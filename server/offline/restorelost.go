@@ -62,7 +62,7 @@ func (c *RestoreConfig) recordLost(ctx context.Context, r *RestoreResult, keys *
 	}
 	var opened closers
 	defer func() { err = errors.Join(err, opened.close(), os.RemoveAll(dir)) }()
-	lost := lostevents.Config{Keys: keys.ring, Archive: cmp.Or(c.Archive, node.Archive), Trusts: c.Trusts}
+	lost := lostevents.Config{Keys: keys.ring, Archive: cmp.Or(c.Archive, node.Archive), Trusts: c.Trusts, Setup: c.Setup}
 	if url := cmp.Or(c.Backups, node.Backups); url != "" {
 		c.readLater(ctx, backups.LaterConfig{URL: url, Restored: r.Backup, Dir: dir, Store: ReplayConfig, Trusts: c.Trusts}, &lost, &opened)
 	}
@@ -101,9 +101,11 @@ func (c *RestoreConfig) recordLost(ctx context.Context, r *RestoreResult, keys *
 	if err != nil {
 		return err
 	}
-	if r.Lost, err = lostevents.Record(ctx, lost); err != nil {
+	report, err := lostevents.Record(ctx, lost)
+	if err != nil {
 		return fmt.Errorf("record the lost events: %w", err)
 	}
+	r.Lost, r.Coverage = report.Tenants, report.Coverage
 	r.Statement.Recorded = lost.Log.Commands()
 	return cmp.Or(ctx.Err(), file.Sync())
 }
@@ -119,7 +121,7 @@ func (c *RestoreConfig) readLater(ctx context.Context, from backups.LaterConfig,
 			lost.Later, lost.Unreplayed = append(lost.Later, snap), append(lost.Unreplayed, later.Unreplayed...)
 		}
 	}
-	if lost.Problems = problems; err != nil {
+	if lost.ReadBackups, lost.Problems = err == nil, problems; err != nil {
 		lost.Problems = append(problems, fmt.Sprintf("the later backups cannot be read, so later changes and invoices are unknown: %v", err))
 	}
 }

@@ -127,6 +127,7 @@ each tenant's review. If it cannot read them, the review says so, and the restor
 			if err := env.PrintObject(v); err != nil {
 				return err
 			}
+			env.Infof("%s", r.Coverage)
 			for _, t := range r.Lost {
 				for _, line := range t.Describe() {
 					env.Infof("tenant %s: %s", t.Tenant, line)
