@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/nhi"
 )
 
 const (
@@ -119,10 +120,20 @@ func (s *Server) retentionSteps() (steps []retentionStep, err error) {
 		}
 		for _, t := range tenants {
 			after = t.Slot
-			// A restore can have lost a legal hold or an invoice.
-			if paused, err := awaitsReview(snap, t); err != nil {
+			pausedFrom, err := reviewSince(snap, t)
+			if err != nil {
 				return nil, err
-			} else if paused {
+			}
+			jobs, err := snap.EraseDue(t)
+			if err != nil {
+				return nil, err
+			}
+			for _, job := range jobs {
+				if pausedFrom == 0 || isFromOldCluster(snap, t, job, pausedFrom) {
+					steps = append(steps, retentionStep{Command: &ledger.Command{Type: ledger.CommandErase, Tenant: t.ID, Job: job}})
+				}
+			}
+			if pausedFrom != 0 { // a restore can have lost a legal hold or an invoice
 				continue
 			}
 			classes, err := snap.PruneDue(t, s.now())
@@ -140,24 +151,36 @@ func (s *Server) retentionSteps() (steps []retentionStep, err error) {
 				}
 				steps = append(steps, step)
 			}
-			jobs, err := snap.EraseDue(t)
-			if err != nil {
-				return nil, err
-			}
-			for _, job := range jobs {
-				steps = append(steps, retentionStep{Command: &ledger.Command{Type: ledger.CommandErase, Tenant: t.ID, Job: job}})
-			}
 		}
 	}
 }
 
-func awaitsReview(snap *ledger.Snapshot, t ledger.Tenant) (pending bool, _ error) {
+// isFromOldCluster reports whether an erasure was accepted before a restore. It does not wait for the
+// review, because the old cluster would have finished it.
+func isFromOldCluster(snap *ledger.Snapshot, t ledger.Tenant, job, restore uint64) bool {
+	if job < restore {
+		return true
+	}
+	e, err := snap.Events(t.Slot)(job)
+	if err != nil {
+		return false
+	}
+	_, isRepeated := nhi.LostUsageIndex(e.Leaf.Token)
+	return isRepeated
+}
+
+// reviewSince returns the index of the restore that waits for a tenant's review, or 0.
+func reviewSince(snap *ledger.Snapshot, t ledger.Tenant) (index uint64, _ error) {
 	v, err := snap.View(t)
 	if err != nil {
-		return false, err
+		return 0, err
 	}
-	err = ledger.Guard(func() error { pending = ledger.AwaitsReview(v); return nil })
-	return pending, err
+	err = ledger.Guard(func() error {
+		review, _ := ledger.PendingReview(v)
+		index = review.Since
+		return nil
+	})
+	return index, err
 }
 
 // rotationOnly keeps an error of the rotation back while there is something else to do.

@@ -62,12 +62,12 @@ func TestLastSecondIsKept(t *testing.T) {
 
 	for _, args := range [][]string{{"newest"}, {"newest", "--until", before}} {
 		t.Log(c.restoreOnNewHosts(t, store.Env(), args...))
+		expect.Until(t, "the end of the erasure, before the review", func() bool {
+			return !strings.Contains(o.authority.creto(t, "identity", "list"), address(erased.name))
+		})
 		c.reviewRestore(t, nil)
 		find(t, o.authority.creto(t, "invoice", "list"), number+` +issued [^\n]* `+total+` `)
 		wantText(t, o.authority.creto(t, "identity", "show", revoked.id), "revoked")
-		expect.Until(t, "the end of the erasure", func() bool { // it resumes after the review
-			return !strings.Contains(o.authority.creto(t, "identity", "list"), address(erased.name))
-		})
 		c.hosts[0].awaitGateway(t, c)
 		expect.Until(t, "Ada's agent runs", func() bool { return c.modelsAt(c.hosts[0], ada.token).claude(t, "Hello.").status == http.StatusOK })
 		for _, p := range []*person{revoked, erased} {
