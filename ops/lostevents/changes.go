@@ -36,6 +36,9 @@ type change struct {
 	subject string              // of a setting; only its last change counts
 	stop    *restorereview.Step // what the restore records at once, or nil
 	lift    *restorereview.Step // undoes stop, or nil
+
+	identity nhi.ID // that stop suspends
+	isNewer  bool   // the backup lacks that identity
 }
 
 // changes collects the changes of a tenant.
@@ -115,8 +118,15 @@ func (c *changes) describe(e *segment.Event) (*change, error) {
 	if known {
 		found.Advice, _ = c.render(r.repeat, body)
 		found.setSteps(ev)
+	} else if !r.lifts && changesStatus(kind) {
+		found.setStatusSteps(ev)
+		found.isNewer = true
 	}
-	if found.subject == "" && found.Repeat == nil { // the same advice is given once
+	switch { // the same step or advice is listed once
+	case found.subject != "":
+	case found.Repeat != nil:
+		found.subject = found.Repeat.Kind + found.Repeat.Account.String() + string(found.Repeat.Body)
+	default:
 		found.subject = found.Text + found.Advice
 	}
 	return found, nil

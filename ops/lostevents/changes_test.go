@@ -144,6 +144,7 @@ func TestChanges(t *testing.T) {
 		return &meter.QuotaBody{Account: w.Tenant, Meter: "cost_usd", Period: meter.Month, Limit: limit * 1e9, Mode: meter.Block}
 	}
 	w.Accepted(w.Submit(w.Event(w.Authority, meter.Set, budget(5000)))...)
+	w.administer(ledger.KindRoleSet, &ledger.RoleSetBody{ID: w.ada.ID, Roles: []roles.Role{roles.Auditor}})
 	withOptions := budget(6000)
 	withOptions.Thresholds, withOptions.Each = []uint16{80, 100}, new(uint64(1e9))
 	newer := nhi.ID{9}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/creto-systems/creto/access/signin"
 	"github.com/creto-systems/creto/billing/lost"
 	"github.com/creto-systems/creto/internal/bucket"
 	"github.com/creto-systems/creto/ledger"
@@ -43,9 +44,12 @@ type world struct {
 	coverage    Coverage // of the last restore
 }
 
-func newWorld(t *testing.T) *world {
+func newWorld(t *testing.T) *world { return newWorldAt(t, level.Archive) }
+
+func newWorldAt(t *testing.T, active uint32) *world {
 	w := &world{t: t, dir: t.TempDir()}
-	w.Fixture = ledgertest.NewWith(t, ledgertest.Options{Kinds: slices.Concat(meter.New().Kinds(), lost.Kinds(), restorereview.Kinds()), Level: level.Archive})
+	m := meter.New()
+	w.Fixture = ledgertest.NewWith(t, ledgertest.Options{Kinds: slices.Concat(m.Kinds(), signin.Kinds(m), lost.Kinds(), restorereview.Kinds()), Level: active})
 	w.ada, w.bo, w.cy = w.Register("ada", registry.Human), w.Register("bo", registry.Human), w.Register("cy", registry.Human)
 	return w
 }
@@ -133,7 +137,7 @@ func (w *world) want(r Tenant, suspended []*ledgertest.Identity, problems ...str
 	}
 }
 
-func people(who ...*ledgertest.Identity) []*ledgertest.Identity { return who }
+func identities(who ...*ledgertest.Identity) []*ledgertest.Identity { return who }
 
 func TestReadsAfterTheBackup(t *testing.T) {
 	w := newWorld(t)
@@ -146,7 +150,7 @@ func TestReadsAfterTheBackup(t *testing.T) {
 	w.archive()
 	last, trust := w.Now, w.Trust()
 	r := w.report(backup, trust)
-	w.want(r, people(w.bo, w.cy))
+	w.want(r, identities(w.bo, w.cy))
 	if got := r.Through; time.Unix(0, last).Sub(got).Abs() > time.Second/2 {
 		t.Errorf("got events through %s, want %s", got, time.Unix(0, last).UTC())
 	}
@@ -161,15 +165,15 @@ func TestReadsAfterTheBackup(t *testing.T) {
 	}
 	part := objects(".permanent.zst")[1]
 	remove(part)
-	w.want(w.report(backup, trust), people(w.cy), "permanent.zst is missing")
+	w.want(w.report(backup, trust), identities(w.cy), "permanent.zst is missing")
 	if err := os.WriteFile(part, []byte("changed"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	w.want(w.report(backup, trust), people(w.cy), "permanent.zst is damaged")
+	w.want(w.report(backup, trust), identities(w.cy), "permanent.zst is damaged")
 	remove(objects(".manifest")[1])
-	w.want(w.report(backup, trust), people(w.cy), "manifest is missing", "could not be linked to this backup: 1")
+	w.want(w.report(backup, trust), identities(w.cy), "manifest is missing", "could not be linked to this backup: 1")
 	remove(part)
-	w.want(w.report(backup, trust), people(w.cy), "segment 20", "could not be linked to this backup: 1")
+	w.want(w.report(backup, trust), identities(w.cy), "segment 20", "could not be linked to this backup: 1")
 	remove(objects("")...)
 	w.want(w.report(backup, trust), nil, "no object of this tenant")
 }
@@ -193,10 +197,10 @@ func TestSeparatesBranches(t *testing.T) {
 	w.suspend(w.cy)
 	w.archive()
 
-	w.want(w.report(second, both), people(w.cy))
-	w.want(w.report(first, oldTrust), people(w.ada), "cannot be verified", "another restore")
+	w.want(w.report(second, both), identities(w.cy))
+	w.want(w.report(first, oldTrust), identities(w.ada), "cannot be verified", "another restore")
 	// The restored cluster's objects extend the first backup too, but begin with that restore.
-	w.want(w.report(first, both), people(w.ada, w.bo, w.cy))
+	w.want(w.report(first, both), identities(w.ada, w.bo, w.cy))
 }
 
 func TestUnreadArchiveIsAWarning(t *testing.T) {
@@ -226,8 +230,8 @@ func TestLaterLogContinuesTheArchive(t *testing.T) {
 	w.suspend(w.cy)
 	w.Accepted(w.Submit(w.Event(w.Authority, registry.KindResume, &registry.StatusBody{ID: w.cy.ID, Reason: "back"}))...)
 	later := w.snapshot()
-	w.want(w.restore(backup, Config{Later: later, Archive: "file://" + w.dir, Trusts: []*verify.Trust{trust}}), people(w.ada, w.bo))
-	w.want(w.restore(backup, Config{Later: later}), people(w.ada, w.bo))
+	w.want(w.restore(backup, Config{Later: later, Archive: "file://" + w.dir, Trusts: []*verify.Trust{trust}}), identities(w.ada, w.bo))
+	w.want(w.restore(backup, Config{Later: later}), identities(w.ada, w.bo))
 	if got := w.status(w.cy); got != registry.Active {
 		t.Errorf("a person who was resumed again is %s", got)
 	}
@@ -276,7 +280,7 @@ func TestRolledBackHistoryIsListed(t *testing.T) {
 	later := w.snapshot()
 	w.Restore(first)
 	w.Certify()
-	w.want(w.restore(w.Backup(), Config{Later: later}), people(w.ada), "another history")
+	w.want(w.restore(w.Backup(), Config{Later: later}), identities(w.ada), "another history")
 }
 
 // Only the commands that the admins' statement counts can be signed in another's name.

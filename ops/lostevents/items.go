@@ -53,16 +53,9 @@ func describeSummary(s *lost.Summary) (items []restorereview.Item) {
 	return items
 }
 
-// writeItems repeats the stops that can be lifted again, and then lists everything for the review.
+// writeItems lists changes and notes for the review.
 func writeItems(log *restorelog.Writer, tenant nhi.ID, changes []change, notes []restorereview.Item) (items []restorereview.Item, _ error) {
 	for _, c := range changes {
-		if c.stop != nil {
-			results, err := log.Record(tenant, restorelog.Event{Event: nhi.Event{Kind: c.stop.Kind, Body: c.stop.Body}, AsAuthority: true})
-			if err != nil {
-				return nil, err
-			}
-			c.settleStop(isAccepted(&results[0]))
-		}
 		items = append(items, c.Item)
 	}
 	items = append(items, notes...)

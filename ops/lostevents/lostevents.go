@@ -158,7 +158,11 @@ func (c *Config) recordTenant(ctx context.Context, tenant ledger.Tenant, h histo
 		}
 		t = Tenant{Tenant: tenant.ID.String(), Events: uint64(len(r.listed)), Through: r.through}
 		coverage = r.coverage()
-		if t.Items, err = writeItems(c.Log, tenant.ID, r.changes.final(), r.notes()); err != nil || !coverage.Backups && !coverage.Archive {
+		changes := r.changes.final()
+		if err := r.repeatStops(changes); err != nil {
+			return err
+		}
+		if t.Items, err = writeItems(c.Log, tenant.ID, changes, r.notes()); err != nil || !coverage.Backups && !coverage.Archive {
 			return err
 		}
 		_, err = writeItems(c.Log, tenant.ID, nil, []restorereview.Item{{Class: restorereview.Coverage, Text: coverage.String()}})

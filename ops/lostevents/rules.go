@@ -185,6 +185,9 @@ func roleRule(e *event) rule {
 			r.text += fmt.Sprintf(", which took away %s", strings.Trim(fmt.Sprint(change.Revoked), "[]"))
 		}
 	}
+	if _, before, after, ok := e.roleChange(); ok && before&^after != 0 { // an earlier change took them away
+		r.lifts = false
+	}
 	r.subject = "roles {id}"
 	return r
 }
