@@ -67,11 +67,13 @@ def test_failure_to_kill_a_sandbox_hides_no_exception(agent, proxy, caplog):
 
 
 def test_change_without_a_backup_is_logged(agent, proxy, caplog):
-    created = (200, {}, '{"sandbox": {"claim": "7"}}')
-    proxy.faults = [created, (200, {"Creto-Backup": "pending"}, '{"sandbox": {"claim": "7"}}')]
-    with agent.client(urls=proxy.url) as client, client.sandbox():
-        assert "no backup yet" not in caplog.text
-    assert caplog.text.count("in force, but has no backup yet") == 1
+    result = {"state": "STATE_SEQUENCED", "outcome": "accepted", "index": "1", "time_ns": "1"}
+    body = json.dumps({"results": [result]})
+    proxy.faults = [(200, {}, body), (200, {"Creto-Backup": "pending"}, body)]
+    with agent.client(urls=proxy.url) as client:
+        for warnings in range(2):
+            client.record({}, cost="1")
+            assert caplog.text.count("in force, but has no backup yet") == warnings
 
 
 def test_timeout_reports_the_key_to_retry_with(connect, proxy):
