@@ -18,6 +18,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"google.golang.org/grpc"
 
@@ -543,5 +544,23 @@ func TestFinishRestoreNamesNodesThatAreGone(t *testing.T) {
 	}
 	if last(second) == 0 {
 		t.Error("node 2 was not finished")
+	}
+}
+
+func TestNodeRefusesARestoreFromAClockThatIsAhead(t *testing.T) {
+	lane.Integration(t)
+	s := save(t, nil)
+	restore := s.config(filepath.Join(t.TempDir(), "new"))
+	restore.Keyring, restore.Now = "", time.Now().Add(time.Hour)
+	r, err := offline.PrepareRestore(t.Context(), restore)
+	if err != nil {
+		t.Fatal(err)
+	}
+	cfg, err := datadir.LoadConfig(filepath.Join(r.NodeDirs[0], datadir.ConfigFile))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := New(*cfg, Options{}); err == nil || !strings.Contains(err.Error(), "ahead of this node's clock") {
+		t.Errorf("got %v, want a refusal that names the clock", err)
 	}
 }
