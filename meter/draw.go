@@ -71,7 +71,7 @@ func (c *charges) draw(encoded string, used []verify.Quantity, how manner) (d ki
 
 // encodeUsageDetail returns nil for an empty detail.
 func encodeUsageDetail(d kind.UsageDetail) []byte {
-	if len(d.WouldDeny)+len(d.Draws)+len(d.Unpriced) == 0 {
+	if len(d.WouldDeny)+len(d.Draws)+len(d.Unpriced) == 0 && d.Original == nil {
 		return nil
 	}
 	return canon.MustMarshal(d)

@@ -16,7 +16,7 @@ import (
 // The tables of imported usage. Their rows outlive pruned leaves, so an event is never imported
 // twice and a query can tell that events are missing.
 const (
-	TableImportKey   ledger.Table = 0x80 // key of the event → leaf index; see also repeat.go
+	TableImportKey   ledger.Table = 0x80 // key of the event → leaf index; see also repeat.go and lost.go
 	TableImportTime  ledger.Table = 0x81 // quantity ‖ 0 ‖ event time ‖ leaf index; also under the empty quantity
 	TableImportUsage ledger.Table = 0x82 // as TableUsage, by the hour of the event time
 )

@@ -21,6 +21,7 @@ type report struct {
 	path  []nhi.ID    // as it was then
 	lease *Lease      // that paid; nil = none
 	draws []kind.Draw // what it took from money budgets, if it has no lease
+	at    int64       // whose periods it was charged to, if it has no lease
 }
 
 // decideReverse takes one report out of the sums of its hour and the counters of its periods. It is a signed statement of what was
@@ -71,7 +72,10 @@ func (m *Meter) findReport(v ledger.View, ev *ledger.Event, b *kind.ReverseBody)
 		return nil, refusal(verify.OutcomeInvalid, "the event is not for the account that the report was charged to")
 	}
 	r := &report{Leaf: l.Leaf, cell: cellKey{account: account, agent: l.Agent, link: l.Link, hour: m.charges(v, ledger.Stamp{Time: l.Time}).hour().Start}}
-	r.draws = kind.ReadUsageDetail(l.Kind, l.Detail).Draws
+	detail := kind.ReadUsageDetail(l.Kind, l.Detail)
+	if r.draws, r.at = detail.Draws, l.Time; detail.Original != nil {
+		r.at = min(r.at, detail.Original.Time)
+	}
 	if l.Lease != nil && (l.Lease.ID != kind.LostLease || v.Active() < level.RestoreReviews) {
 		if r.lease, ok = LookupLease(v, l.Lease.ID); !ok {
 			return nil, refusal(verify.OutcomeNotFound, "the lease does not exist")
@@ -157,7 +161,7 @@ func (c *charges) reverse(r *report) (done kind.Reversed, refused *Refusal) {
 		}
 		return done, nil
 	}
-	then := c.m.charges(c.v, ledger.Stamp{Time: r.Time})
+	then := c.m.charges(c.v, ledger.Stamp{Time: r.at})
 	then.path, then.fact = r.path, true
 	if err := then.under(r.Link); err != nil {
 		return done, refusal(verify.OutcomeNotFound, "the chain of the report does not exist")

@@ -19,13 +19,14 @@ func (m *Meter) Tally(v ledger.View, name string) ledger.Tally {
 
 // tally charges a run of usage events to counters that it loads once. It leaves to Decide what needs
 // more rows than plain counters and cells: leases, rates, rolling windows, credits, shares, notices,
-// repeats of imports and a cell's first use of a meter.
+// repeats of imports or of lost usage, and a cell's first use of a meter.
 type tally struct {
 	m *Meter
 	v ledger.View
 
 	c        *charges // nil until the first event; its counters include the event that is being decided
 	happened bool
+	newer    bool    // see signerMayReplayLost
 	cell     cellKey // without its level
 
 	accepted []counter         // c.counters after the last accepted event
@@ -51,7 +52,7 @@ func (t *tally) Decide(ev *ledger.Event, at ledger.Stamp) (d ledger.Decision, ok
 	if err != nil || b.Lease != 0 || t.c == nil && !t.open(ev, at, b.Happened) {
 		return d, false
 	}
-	if _, repeats := repeatedImport(t.v, ev, at, ev.Account, b.Quantities); repeats {
+	if _, repeats := repeatedImport(t.v, ev, at, ev.Account, b.Quantities); repeats || t.newer && replaysLost(t.v, ev) {
 		return d, false
 	}
 	c := t.c
@@ -87,7 +88,7 @@ func (t *tally) open(ev *ledger.Event, at ledger.Stamp, happened bool) bool {
 		return false
 	}
 	c.keepsLists = true
-	t.c, t.happened = c, happened
+	t.c, t.happened, t.newer = c, happened, signerMayReplayLost(t.v, ev)
 	t.cell = cellKey{hour: c.hour().Start, account: ev.Account, agent: ev.Agent, link: ev.Link}
 	return true
 }

@@ -49,8 +49,15 @@ func (m *Meter) Use(v ledger.View, ev *ledger.Event, at ledger.Stamp, account nh
 	if r := refuseAtQuality(v, at); r != nil && !happened {
 		return r.Decision()
 	}
+	if replaysLost(v, ev) {
+		return refuse(verify.OutcomeClosed, hintReplay)
+	}
+	original, ev := splitOriginal(v, ev)
 	c := m.charges(v, at)
 	defer c.recycle()
+	if original != nil {
+		c.at = min(c.at, original.Time)
+	}
 	if r := c.open(account, ev.Chain, happened); r != nil {
 		return r.Decision()
 	}
@@ -59,10 +66,14 @@ func (m *Meter) Use(v ledger.View, ev *ledger.Event, at ledger.Stamp, account nh
 		return r.Decision()
 	}
 	d := ledger.Decision{Quantities: qs, Leaves: c.notices()}
+	c.at, detail.Original = at.Time, original // the sums by hour are those of the leaves
 	if d.Writes, r = c.finish(account, ev.Agent, ev.Link, qs, happened); r != nil {
 		return r.Decision()
 	}
 	d.Detail = encodeUsageDetail(detail)
+	if original != nil && !original.Sender.IsZero() {
+		d.Writes = append(d.Writes, lostEventRows(v, ev, at, original)...)
+	}
 	m.pairWithImport(&d, v, ev, at, account)
 	return d
 }

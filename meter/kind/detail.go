@@ -46,6 +46,7 @@ type UsageDetail struct {
 	WouldDeny []Refusal `cbor:"1,keyasint,omitempty"` // at most MaxWouldDeny, nearest level first
 	Draws     []Draw    `cbor:"2,keyasint,omitempty"` // ascending by meter
 	Unpriced  []string  `cbor:"3,keyasint,omitempty"` // meters that a money budget could not count; at most MaxUnpriced
+	Original  *Original `cbor:"4,keyasint,omitempty"` // of usage that a restore has recorded again
 }
 
 // MaxWouldDeny bounds what a UsageDetail lists.

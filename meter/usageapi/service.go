@@ -55,6 +55,10 @@ func (s *Service) Record(ctx context.Context, req *cretov1.RecordRequest) (*cret
 	if err != nil {
 		return nil, err
 	}
+	replays, err := s.replaysOf(ctx, tenant, token.Agent)
+	if err != nil {
+		return nil, err
+	}
 	var payloads [][]byte
 	var addenda [][]nhi.Addendum // by payload
 	var places []int             // of payloads in the request
@@ -71,10 +75,14 @@ func (s *Service) Record(ctx context.Context, req *cretov1.RecordRequest) (*cret
 			err = meters.convert(u)
 		}
 		if err == nil {
-			p, a, err = s.event(token, tenant, u, splitter, imports)
+			p, a, err = s.event(token, tenant, u, splitter, imports, replays)
 		}
 		if failed, ok := errors.AsType[readError](err); ok {
 			return nil, failed.error
+		}
+		if replay, ok := errors.AsType[replayError](err); ok {
+			out[i] = replay.result
+			continue
 		}
 		if err != nil {
 			out[i] = &cretov1.Result{
@@ -118,10 +126,10 @@ func (s *Service) withCustomerAccount(ctx context.Context, tenant nhi.ID, token 
 // Event is what a token's agent would sign, had it a key at hand. Its id and intent depend on what the caller sent and on nothing
 // that is this node's or that the tenant has declared, so a retry is the same event at any node and time.
 func (s *Service) Event(t *registry.Token, tenant nhi.ID, u *cretov1.Usage, splitter *dimension.Splitter) ([]byte, []nhi.Addendum, error) {
-	return s.event(t, tenant, u, splitter, nil)
+	return s.event(t, tenant, u, splitter, nil, nil)
 }
 
-func (s *Service) event(t *registry.Token, tenant nhi.ID, u *cretov1.Usage, splitter *dimension.Splitter, imports importView) ([]byte, []nhi.Addendum, error) {
+func (s *Service) event(t *registry.Token, tenant nhi.ID, u *cretov1.Usage, splitter *dimension.Splitter, imports importView, replays replayFinder) ([]byte, []nhi.Addendum, error) {
 	e := &nhi.Event{V: 1, LedgerID: s.LedgerID, Tenant: tenant, Agent: t.Agent, Link: t.Link, ClientTime: u.GetTimeNs(), Gateway: &nhi.Gateway{Token: t.ID}}
 	if e.ClientTime == 0 {
 		e.ClientTime = s.Now()
@@ -149,6 +157,9 @@ func (s *Service) event(t *registry.Token, tenant nhi.ID, u *cretov1.Usage, spli
 		return nil, nil, fmt.Errorf("intent has %d bytes, want 32", n)
 	}
 	e.Gateway.Intent = usageIntent(u, e.Body, e.Account)
+	if err := replays.check(e, u); err != nil {
+		return nil, nil, err
+	}
 	logged, undeclared, err := splitter.Split(quantities, dims)
 	if err != nil {
 		return nil, nil, readError{err}
