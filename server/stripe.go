@@ -38,6 +38,7 @@ func (s *Server) openStripe() {
 		})
 		b := billed{courier: remote.New(remote.Config{
 			Tenant: c.Tenant, Log: s.ledger, Leading: s.raft.Leading, API: api, Every: c.Every, Grace: c.GracePeriod, Now: s.clock.Now, Logger: s.log,
+			AwaitBackup: backupSource{s}.waiter(),
 			Commit: func(ctx context.Context, kind string, body remote.Body) error {
 				ctx, cancel := context.WithTimeout(ctx, proposeWait)
 				defer cancel()

@@ -30,18 +30,28 @@ func setPayer(v ledger.View, ev *ledger.Event) ledger.Decision {
 		}
 		return ledger.Decision{Writes: []ledger.Write{{Table: tablePayer, Key: b.Customer[:], Delete: true}}}
 	}
-	writes := []ledger.Write{{Table: tablePayer, Key: b.Customer[:], Value: []byte(b.Stripe)}}
-	if _, connected := LookupOutbox(v); !connected {
-		index := v.NextIndex()
-		writes = append(writes, connections.Put(connectionKey, index, &kind.StripeSetBody{}), rows.Put(TableOutbox, outboxKey, &Outbox{Next: index}))
+	return ledger.Decision{Writes: append([]ledger.Write{{Table: tablePayer, Key: b.Customer[:], Value: []byte(b.Stripe)}}, ensureConnected(v)...)}
+}
+
+// ensureConnected returns the writes that connect a tenant with no meters, unless it is connected.
+func ensureConnected(v ledger.View) []ledger.Write {
+	if _, connected := LookupOutbox(v); connected {
+		return nil
 	}
-	return ledger.Decision{Writes: writes}
+	index := v.NextIndex()
+	return []ledger.Write{connections.Put(connectionKey, index, &kind.StripeSetBody{}), rows.Put(TableOutbox, outboxKey, &Outbox{Next: index})}
+}
+
+// LookupPaymentsLink returns the Stripe customer of a customer's payments-only link, or "".
+func LookupPaymentsLink(v ledger.View, who nhi.ID) string {
+	id, _ := v.Get(tablePayer, who[:])
+	return string(id)
 }
 
 // LookupPayer returns the Stripe customer that pays a customer's invoices, or "".
 func LookupPayer(v ledger.View, who nhi.ID) string {
-	if id, ok := v.Get(tablePayer, who[:]); ok {
-		return string(id)
+	if id := LookupPaymentsLink(v, who); id != "" {
+		return id
 	}
 	id, _, _ := LookupCustomer(v, who, versions.Latest)
 	return id
@@ -59,6 +69,7 @@ func Collects(v ledger.View) (found bool) {
 }
 
 // collect queues one attempt to charge an invoice. A retry keeps the invoice's PaymentIntent.
+// If a restore records the request again, its quotes name the Stripe customer, whose link may be lost.
 func collect(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.Decision {
 	b, err := kind.DecodeCollectBody(ev.Body)
 	if err != nil {
@@ -70,6 +81,10 @@ func collect(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.Decision {
 	}
 	unit, supported := UnitOf(row.Body.Currency)
 	payer := LookupPayer(v, row.Body.Customer)
+	var writes []ledger.Write
+	if ev.Lost {
+		payer, writes = ev.Verdict.Quotes, ensureConnected(v)
+	}
 	switch {
 	case row.State != billing.Issued:
 		return meter.Refuse(verify.OutcomeClosed, "the invoice is "+row.State.String()+", so it cannot be collected")
@@ -81,6 +96,7 @@ func collect(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.Decision {
 		return meter.Refuse(verify.OutcomeInvalid, "invoices in "+row.Body.Currency+" cannot be collected through Stripe")
 	case unit.Round(row.Due()) == 0 || row.Due() > unit.FromAPI(maxCharge):
 		return meter.Refuse(verify.OutcomeInvalid, "the amount due is outside the range that Stripe can charge: collect it another way")
+	case ev.Lost:
 	case payer == "":
 		return meter.Refuse(verify.OutcomeConflict, "the customer is not linked to Stripe: run `creto stripe link CUSTOMER STRIPE-ID --payments-only`")
 	case !b.IgnoreMeters && metered(v, row):
@@ -92,7 +108,7 @@ func collect(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.Decision {
 		state.Intent, state.Amount = row.Payment.State.Intent, row.Payment.State.Amount
 	}
 	row.Payment = &billing.Payment{State: state, Customer: payer, Method: b.Method, Request: v.NextIndex(), Requested: at.Time, Updated: at.Time}
-	return ledger.Decision{Writes: []ledger.Write{billing.PutInvoice(v, b.Number, row), billing.QueuePayment(v, b.Number)}}
+	return ledger.Decision{Writes: append(writes, billing.PutInvoice(v, b.Number, row), billing.QueuePayment(v, b.Number))}
 }
 
 // metered reports whether the customer's usage was exported to Stripe at any point from the start

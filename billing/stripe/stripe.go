@@ -71,6 +71,7 @@ func (s *Stripe) Expire(ledger.View, ledger.Timer, ledger.Stamp) ledger.Decision
 
 // Decide decides about an event of one of its kinds.
 func (s *Stripe) Decide(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.Decision {
+	at = meter.OriginalStamp(ev, at)
 	switch ev.Kind {
 	case kind.StripePayer, kind.InvoiceCollect:
 		if d := billing.Authorize(v, ev); !d.Outcome.Accepted() {

@@ -36,15 +36,18 @@ type Log interface {
 // Body is that of an event.
 type Body interface{ Encode() ([]byte, error) }
 
-// Config is what a Courier needs. All fields but Grace are required.
+// Config is what a Courier needs. All fields but AwaitBackup and Grace are required.
 type Config struct {
 	Tenant  nhi.ID
 	Log     Log
 	Leading func() bool // whether this node is to do it; another one may believe so, too, for a while
 	// Commit signs an event of the tenant's log in the node's name and returns once it has taken effect, or why it has not.
 	Commit func(ctx context.Context, kind string, body Body) error
-	API    *Client
-	Every  time.Duration // how long usage is added up before it is sent
+	// AwaitBackup reports whether the backups have all committed invoices and payments, after a short
+	// wait. It is nil for a cluster without backups.
+	AwaitBackup func(context.Context) bool
+	API         *Client
+	Every       time.Duration // how long usage is added up before it is sent
 	// Grace is how long after the end of a billing period Stripe finalizes the invoice. Zero means
 	// DefaultGrace.
 	Grace  time.Duration

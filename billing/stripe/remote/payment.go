@@ -14,6 +14,7 @@ import (
 	"github.com/creto-systems/creto/billing"
 	"github.com/creto-systems/creto/billing/stripe"
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/meter/customer"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/versions"
@@ -26,15 +27,16 @@ import (
 // PaymentIntent that the log names is confirmed, and Stripe lets it succeed once. A PaymentIntent is
 // created only if Stripe has no live one for any part of the invoice's period.
 type payment struct {
-	courier *Courier
-	api     *Client
-	number  string
-	invoice *billing.Invoice
-	version uint64 // of the invoice
-	queued  uint64
-	unit    stripe.Unit
-	amount  uint64 // API amount that may be charged; 0 if the invoice is closed
-	blocked error  // why the request no longer allows a charge
+	courier  *Courier
+	api      *Client
+	number   string
+	invoice  *billing.Invoice
+	version  uint64 // of the invoice
+	queued   uint64
+	unit     stripe.Unit
+	amount   uint64 // API amount that may be charged; 0 if the invoice is closed
+	backedUp bool   // the feature level has continuous backups
+	blocked  error  // why the request no longer allows a charge
 }
 
 // failure ends an attempt. Its text becomes the payment's reason.
@@ -42,16 +44,20 @@ type failure string
 
 func (f failure) Error() string { return string(f) }
 
-var errInvoiceChanged = errors.New("the invoice changed before its payment was confirmed")
+var (
+	errInvoiceChanged = errors.New("the invoice changed before its payment was confirmed")
+	errNoBackup       = errors.New("the customer is not charged until a backup has the invoice and its PaymentIntent; run `creto doctor` to check the backups")
+)
 
 // loadPayment reads an invoice that has a payment.
 func (c *Courier) loadPayment(v ledger.View, number string) *payment {
 	p := &payment{courier: c, api: c.cfg.API, number: number, queued: billing.PaymentQueued(v, number)}
+	p.backedUp = v.Active() >= level.V8
 	p.invoice, p.version, _ = billing.LookupInvoice(v, number)
 	if p.unit, _ = stripe.UnitOf(p.invoice.Body.Currency); p.invoice.State == billing.Issued {
 		p.amount = p.unit.ToAPI(p.invoice.Due())
 	}
-	if r, ok := ledger.LastRestore(v); ok && r.Index > p.invoice.Payment.Request {
+	if r, ok := ledger.LastRestore(v); ok && (r.Index > p.invoice.Payment.Request || r.Time > p.invoice.Payment.Requested) {
 		p.blocked = failure("the ledger was restored after this request: check that the invoice is still due, then collect it again")
 	} else if stripe.LookupPayer(v, p.invoice.Body.Customer) != p.invoice.Payment.Customer {
 		p.blocked = failure("the customer's Stripe link changed after this request: collect the invoice again")
@@ -144,6 +150,10 @@ func (p *payment) confirm(ctx context.Context, id string) (state kind.PaymentSta
 	method, err := p.method(ctx)
 	if err != nil {
 		return state, err
+	}
+	// A restore must know the invoice and its PaymentIntent, or it could bill the period again.
+	if await := p.courier.cfg.AwaitBackup; await != nil && p.backedUp && !await(ctx) {
+		return state, errNoBackup
 	}
 	// The lookups took time, in which the invoice may have been paid by hand.
 	err = p.courier.at(func(_ *ledger.Snapshot, _ ledger.Tenant, v ledger.View) error {
