@@ -18,12 +18,19 @@ import (
 // accounts is how a branch has changed the account tree. The tree also carries limits and authority,
 // which a restore must be able to undo. So a change is recorded again only if it decides who pays.
 type accounts struct {
-	parents        map[nhi.ID]nhi.ID
-	created, moved map[nhi.ID]*entry
+	parents map[nhi.ID]nhi.ID
+	created map[nhi.ID]creation
+	moved   map[nhi.ID]*entry
+}
+
+// creation is the event that has created an account.
+type creation struct {
+	*entry
+	accountType string
 }
 
 func newAccounts() accounts {
-	return accounts{make(map[nhi.ID]nhi.ID), make(map[nhi.ID]*entry), make(map[nhi.ID]*entry)}
+	return accounts{make(map[nhi.ID]nhi.ID), make(map[nhi.ID]creation), make(map[nhi.ID]*entry)}
 }
 
 func isAboutAccount(name string) bool {
@@ -35,20 +42,26 @@ func (r *Recorder) addAccount(x *entry) error {
 	if x.Leaf.Kind != kind.MoveAccount {
 		var b kind.AccountBody
 		err := canon.Unmarshal(x.signed.Body, &b)
-		a.parents[b.ID], a.created[b.ID] = cmp.Or(b.Parent, root), x
+		a.parents[b.ID], a.created[b.ID] = cmp.Or(b.Parent, root), creation{x, b.Type}
 		return err
 	}
 	b, err := kind.DecodeMoveAccountBody(x.signed.Body)
 	if err != nil {
 		return err
 	}
-	a.parents[b.Account], a.moved[b.Account] = cmp.Or(b.Parent, root), x
-	_, _, err = r.place(b.Account)
+	return r.move(x, b.Account, cmp.Or(b.Parent, root))
+}
+
+// move notes that an event has given an account a parent.
+func (r *Recorder) move(x *entry, account, parent nhi.ID) error {
+	a := r.branch.accounts
+	a.parents[account], a.moved[account] = parent, x
+	_, _, err := r.place(account)
 	return err
 }
 
-// path returns an account and its ancestors in the branch. An account from a sign-in is below the root,
-// because its event does not name the parent.
+// path returns an account and its ancestors in the branch. An account that was created in a gap is
+// below the root.
 func (a accounts) path(v ledger.View, account nhi.ID) (path []nhi.ID) {
 	root := v.Tenant().ID
 	for !account.IsZero() && account != root && len(path) < meter.MaxDepth {
@@ -102,11 +115,8 @@ func (r *Recorder) rebuild(account nhi.ID) (parent nhi.ID, _ error) {
 	a := r.branch.accounts
 	for _, id := range slices.Backward(a.path(v, account)) {
 		switch stored, exists := meter.LookupAccount(v, id); {
-		case !exists && a.created[id] != nil:
-			var b kind.AccountBody
-			if err = canon.Unmarshal(a.created[id].signed.Body, &b); err == nil {
-				err = r.changeTree(a.created[id], kind.Account, kind.AccountBody{ID: id, Parent: parent, Type: b.Type})
-			}
+		case !exists && a.created[id].entry != nil:
+			err = r.changeTree(a.created[id].entry, kind.Account, kind.AccountBody{ID: id, Parent: parent, Type: a.created[id].accountType})
 		case exists && a.moved[id] != nil && stored.Parent != parent:
 			err = r.changeTree(a.moved[id], kind.MoveAccount, kind.MoveAccountBody{Account: id, Parent: parent})
 		}

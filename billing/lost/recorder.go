@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/creto-systems/creto/access/signin"
 	"github.com/creto-systems/creto/billing/cost"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/restorelog"
@@ -60,13 +61,14 @@ type branch struct {
 	*rewriter
 	*report
 	accounts accounts
+	signIns  signIns
 
-	next       uint64 // the index that follows the last event
-	through    int64  // its commit time
-	gap        bool   // an event before it is missing
-	level      uint32 // the feature level at it
-	recorded   map[uint64]requestID
-	collecting map[string]kind.PaymentStatus // by invoice
+	next     uint64 // the index that follows the last event
+	through  int64  // its commit time
+	gap      bool   // an event before it is missing
+	level    uint32 // the feature level at it
+	recorded map[uint64]requestID
+	links    map[link]string // that it has changed; "" is removed
 }
 
 // entry is a lost event.
@@ -76,6 +78,8 @@ type entry struct {
 	signed  nhi.Event
 	addenda []nhi.Addendum
 	again   bool // an earlier restore has recorded it
+	// reserved is the commit time of the model call that it settles, if that is lost too.
+	reserved int64
 }
 
 type pendingEvent struct {
@@ -97,7 +101,7 @@ func (r *Recorder) begin() *branch {
 		r.branch = &branch{
 			rewriter: newRewriter(r.restored), report: newReport(), accounts: newAccounts(),
 			next: r.restored.NextIndex(), level: r.restored.Active(),
-			recorded: make(map[uint64]requestID), collecting: make(map[string]kind.PaymentStatus),
+			recorded: make(map[uint64]requestID), links: make(map[link]string), signIns: signIns{people: make(map[nhi.ID]*signin.Person)},
 		}
 	}
 	return r.branch
@@ -175,6 +179,10 @@ func (r *Recorder) add(x *entry) error {
 	switch {
 	case isAboutAccount(leaf.Kind):
 		return r.addAccount(x)
+	case isAboutSignIn(leaf.Kind):
+		return r.addSignIn(x)
+	case leaf.Kind == kind.StripePayer || leaf.Kind == kind.StripeCustomer:
+		return r.noteLink(x)
 	case leaf.Reverses != nil || leaf.Kind == ledger.KindVoid:
 		return r.addReversal(x)
 	case isRecord(leaf.Kind):

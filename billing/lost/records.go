@@ -4,7 +4,6 @@ import (
 	"fmt"
 
 	"github.com/creto-systems/creto/billing"
-	"github.com/creto-systems/creto/billing/stripe"
 	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/restorelog"
 	"github.com/creto-systems/creto/meter/kind"
@@ -53,7 +52,9 @@ func (r *Recorder) addRecord(x *entry) (err error) {
 	switch x.Leaf.Kind {
 	case kind.InvoiceIssue, kind.InvoiceCredit:
 		return r.addDocument(x)
-	case kind.InvoiceCollect, kind.StripePayment:
+	case kind.InvoiceCollect:
+		return r.addCollection(x)
+	case kind.StripePayment:
 		return r.addPayment(x)
 	case KindNumber:
 		return r.addVoidedNumber(x)
@@ -131,43 +132,6 @@ func (r *Recorder) invoiceBody(x *entry) (*kind.InvoiceBody, error) {
 	return b, nil
 }
 
-// addPayment records what a collection has done to its invoice. Repeating the request could charge a
-// declined card again. The leader asks Stripe about the payments that the restored state has.
-func (r *Recorder) addPayment(x *entry) error {
-	b := r.branch
-	report := &kind.StripePaymentBody{State: kind.PaymentState{Status: kind.PaymentPending}}
-	if x.Leaf.Kind == kind.InvoiceCollect {
-		request, err := kind.DecodeCollectBody(x.signed.Body)
-		if err != nil {
-			return err
-		}
-		report.Number = request.Number
-	} else if err := canon.Unmarshal(x.signed.Body, report); err != nil {
-		return err
-	}
-	v, err := r.view()
-	if err != nil {
-		return err
-	}
-	row, _, ok := billing.LookupInvoice(v, report.Number)
-	if !ok || row.Payment != nil {
-		return nil
-	}
-	was, is := b.collecting[report.Number], report.State.Status
-	b.collecting[report.Number] = is
-	unit, _ := stripe.UnitOf(row.Body.Currency)
-	if is.Charged() && !was.Charged() && row.Paid == 0 && row.State != billing.Void && report.State.Amount >= unit.Round(row.Due()) ||
-		was.ChargedBack() && !is.ChargedBack() && row.State == billing.Disputed {
-		if err := r.moveInvoice(x, kind.InvoicePay, report.Number, "collected through Stripe"); err != nil {
-			return err
-		}
-	}
-	if is.ChargedBack() && !was.ChargedBack() && row.State != billing.Void {
-		return r.moveInvoice(x, kind.InvoiceDispute, report.Number, "payment disputed in Stripe")
-	}
-	return nil
-}
-
 // addVoidedNumber voids an invoice that a cluster has replaced after a restore at feature level 8.
 func (r *Recorder) addVoidedNumber(x *entry) error {
 	b, err := DecodeNumber(x.signed.Body)
@@ -181,13 +145,10 @@ func (r *Recorder) addVoidedNumber(x *entry) error {
 	if row, _, ok := billing.LookupInvoice(v, b.Number); !ok || row.State == billing.Void {
 		return nil
 	}
-	return r.moveInvoice(x, kind.InvoiceVoid, b.Number, "replaced after a restore")
-}
-
-func (r *Recorder) moveInvoice(x *entry, name, number, reason string) error {
 	ev := restorelog.Event{Event: x.signed}
-	ev.ID, ev.Kind, ev.Body = newID(x.Leaf, len(name)), name, canon.MustMarshal(kind.MoveBody{Number: number, Reason: reason})
-	return r.record(x, ev, r.branch.counts(fmt.Sprintf("%s of invoice %s", name, number), fixRepeat))
+	ev.ID, ev.Kind = newID(x.Leaf, 0), kind.InvoiceVoid
+	ev.Body = canon.MustMarshal(kind.MoveBody{Number: b.Number, Reason: "replaced after a restore"})
+	return r.record(x, ev, r.branch.counts(fmt.Sprintf("%s of invoice %s", ev.Kind, b.Number), fixRepeat))
 }
 
 // Records reports whether a Recorder takes care of the changes of a kind, so that no admin must repeat them.

@@ -28,6 +28,7 @@ type origin struct {
 type user struct {
 	agent, account nhi.ID
 	link           nhi.LinkID
+	since          int64 // commit time of the reservation, if that is lost
 }
 
 // openCall is a model call that a branch has reserved, and not settled yet.
@@ -35,6 +36,7 @@ type openCall struct {
 	account  nhi.ID
 	reserved verify.Quantity // money
 	state    kind.CallState
+	since    int64 // commit time
 }
 
 // rewriter turns a lost event with quantities into events that the restored state accepts.
@@ -67,17 +69,18 @@ func (b *branch) note(x *entry) error {
 	if x.again && x.Leaf.Kind == KindCoverage { // only a restore at this level signs one
 		b.level = max(b.level, level.RestoreReviews)
 	}
-	return cmp.Or(b.noteCall(x.Leaf, x.signed.Body), b.noteHolder(x))
+	return cmp.Or(b.noteCall(x), b.noteHolder(x))
 }
 
-func (w *rewriter) noteCall(leaf *verify.Leaf, body []byte) error {
+func (w *rewriter) noteCall(x *entry) error {
+	leaf, body := x.Leaf, x.signed.Body
 	switch leaf.Kind {
 	case kind.CallReserve:
 		b, err := kind.DecodeCallReserveBody(body)
 		if err != nil {
 			return err
 		}
-		w.calls[leaf.Index] = &openCall{leaf.Account, verify.Quantity{Meter: kind.MoneyMeter(b.Currency), N: b.MaxCost}, kind.CallState{Spare: b.Spare > 0}}
+		w.calls[leaf.Index] = &openCall{leaf.Account, verify.Quantity{Meter: kind.MoneyMeter(b.Currency), N: b.MaxCost}, kind.CallState{Spare: b.Spare > 0}, leaf.Time}
 	case kind.CallProgress:
 		b, err := kind.DecodeCallProgressBody(body)
 		if err != nil {
@@ -95,7 +98,8 @@ func (w *rewriter) noteCall(leaf *verify.Leaf, body []byte) error {
 		}
 		if c := w.calls[b.Call]; c != nil && b.Unresolved {
 			c.state.Unresolved = true
-		} else {
+		} else if c != nil {
+			x.reserved = c.since
 			delete(w.calls, b.Call)
 		}
 	}
@@ -115,7 +119,7 @@ func (w *rewriter) noteHolder(x *entry) error {
 	case kind.Renumber:
 		w.leaseIDs = w.leaseIDs.Restored(leaf.Index, leaf.Time)
 	case kind.Reserve, sandbox.Claim, sandbox.Create:
-		if w.holders[origin{leaf: leaf.Index}] = (user{leaf.Agent, leaf.Account, leaf.Link}); leaf.Kind == kind.Reserve {
+		if w.holders[origin{leaf: leaf.Index}] = (user{leaf.Agent, leaf.Account, leaf.Link, leaf.Time}); leaf.Kind == kind.Reserve {
 			w.reserved[leaf.Index] = new(x.signed)
 		}
 	case oversight.Request:
@@ -156,7 +160,7 @@ func reservedAccounts(request *verify.Leaf, b *oversight.RequestBody) (accounts 
 
 func (w *rewriter) noteLeases(leaf *verify.Leaf, accounts []nhi.ID) {
 	for i, account := range accounts {
-		w.holders[origin{leaf.Index, i}] = user{leaf.Agent, account, leaf.Link}
+		w.holders[origin{leaf.Index, i}] = user{leaf.Agent, account, leaf.Link, leaf.Time}
 	}
 }
 
@@ -191,15 +195,15 @@ func (w *rewriter) userOf(leaf *verify.Leaf, body []byte) user {
 	from := origin{leaf: sandboxOf(leaf, body)}
 	if leaf.Lease != nil {
 		if l, ok := meter.LookupLease(w.view, leaf.Lease.ID); ok {
-			return user{l.Holder, l.Account, l.Link}
+			return user{agent: l.Holder, account: l.Account, link: l.Link}
 		}
 		from.leaf, from.position = w.leaseIDs.Split(leaf.Lease.ID)
 	} else if from.leaf != 0 && from.leaf < w.view.NextIndex() {
 		if claim, ok := w.view.Leaf(from.leaf); ok {
-			return user{claim.Agent, claim.Account, claim.Link}
+			return user{agent: claim.Agent, account: claim.Account, link: claim.Link}
 		}
 	}
-	return cmp.Or(w.holders[from], user{leaf.Agent, leaf.Account, leaf.Link})
+	return cmp.Or(w.holders[from], user{agent: leaf.Agent, account: leaf.Account, link: leaf.Link})
 }
 
 // continued returns the event that stands for a lost one, if that is about a lease or a model call of

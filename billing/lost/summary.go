@@ -79,12 +79,4 @@ func (b *branch) listOpenWork() {
 			}, []verify.Quantity{c.reserved})
 		}
 	}
-	for _, number := range slices.Sorted(maps.Keys(b.collecting)) {
-		if b.collecting[number].InFlight() {
-			b.list(Unrecorded{
-				What: "the collection of invoice " + number, Reason: "Stripe had not answered yet",
-				Fix: "run `creto invoice collect " + number + "`, which continues the same payment",
-			}, nil)
-		}
-	}
 }

@@ -88,15 +88,15 @@ func (r *Recorder) addUsage(x *entry) (err error) {
 				return err
 			}
 		}
+		if !isOpen {
+			ev.Quotes = kind.EncodeOriginal(r.originalOf(x, who), ev.Quotes)
+		}
 		err := r.queue(x, ev, func(refusal string) {
 			switch {
 			case refusal != "" && (first || !isOpen): // or else an earlier branch has ended it
 				lacks(refusal)
 			case refusal == "" && i == 0 && len(x.Leaf.Quantities) > 0:
 				b.Usage++
-				if billable {
-					r.warn(b, what, &signed)
-				}
 			}
 		})
 		if err != nil {
@@ -106,20 +106,20 @@ func (r *Recorder) addUsage(x *entry) (err error) {
 	return nil
 }
 
-// warn lists billable usage that is recorded, but needs a person.
-func (r *Recorder) warn(b *branch, what string, ev *nhi.Event) {
-	if _, known := ledger.LostUsageSender(r.restored, ev.Agent); !known { // it gets another ID, so a replay is no duplicate
-		b.list(Unrecorded{
-			What: "sender " + ev.Agent.String(), Reason: "it is newer than the backup, so its usage is recorded in a node's name",
-			Fix: "create it again, and let it replay only the time that is unknown",
-		}, nil)
+// originalOf returns what the new log keeps of the lost event behind some usage. who is its user.
+func (r *Recorder) originalOf(x *entry, who user) kind.Original {
+	if earlier := kind.ReadUsageDetail(x.Leaf.Kind, x.Detail).Original; earlier != nil {
+		return *earlier
 	}
-	if r.restore.Resumed-ev.ClientTime > int64(invoice.MaxDelay) {
-		b.list(Unrecorded{
-			What: what, Reason: "it is more than 35 days old, so it is billed in the month of the restore",
-			Fix: "compare the customer's next invoices with the earlier ones, and refund a difference with `creto invoice credit`",
-		}, nil)
+	o := kind.Original{Time: cmp.Or(x.reserved, x.Leaf.Time)}
+	if x.Leaf.Lease != nil {
+		o.Time = cmp.Or(who.since, o.Time)
+		return o
 	}
+	if _, known := ledger.LostUsageSender(r.restored, x.Leaf.Agent); !known && (x.Leaf.Kind == kind.Usage || x.Leaf.Kind == kind.ExternalUsage) {
+		o.Sender, o.ID, o.Account = x.Leaf.Agent, x.signed.ID, x.signed.Account
+	}
+	return o
 }
 
 // countsForJob uses up the ID of the lost reservation that an event settles, so that a retry of its job

@@ -12,6 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/creto-systems/creto/billing"
+	"github.com/creto-systems/creto/billing/lost"
 	"github.com/creto-systems/creto/billing/stripe"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/ledgertest"
@@ -47,7 +48,7 @@ func newWorldAt(t *testing.T, level uint32) *world {
 	t.Helper()
 	m := meter.New()
 	w := &world{m: m, acme: ledgertest.ID("acme")}
-	kinds := slices.Concat(m.Kinds(), stripe.GuardMeters(catalog.New().Kinds()), customer.New(m).Kinds(), billing.New(m).Kinds(), stripe.New(m).Kinds(), stubCalls{}.Kinds())
+	kinds := slices.Concat(m.Kinds(), stripe.GuardMeters(catalog.New().Kinds()), customer.New(m).Kinds(), billing.New(m).Kinds(), stripe.New(m).Kinds(), lost.Kinds(), stubCalls{}.Kinds())
 	w.Fixture = ledgertest.NewWith(t, ledgertest.Options{Level: level, Kinds: kinds, Config: func(c *ledger.Config) {
 		c.Tree = func(v ledger.View) registry.Tree { return meter.Tree{View: v} }
 	}})

@@ -1,6 +1,7 @@
 package remote
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -12,10 +13,13 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/billing"
+	"github.com/creto-systems/creto/billing/lost"
 	"github.com/creto-systems/creto/billing/stripe"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/ledgertest"
 	"github.com/creto-systems/creto/ledger/level"
+	"github.com/creto-systems/creto/ledger/restorelog"
+	"github.com/creto-systems/creto/ledger/segment"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
@@ -491,6 +495,81 @@ func TestPaymentAfterARestore(t *testing.T) {
 	repriced.body.Total = 2000
 	repriced.issue().collect().want("issued failed "+repriced.intents()[0].ID+" already charges", 2380)
 	renumbered.issue().collect().want("paid succeeded", 2380)
+}
+
+func TestPaymentWaitsForABackup(t *testing.T) {
+	w := newShop(t)
+	s := w.sell(fake.CardVisa)
+	w.Accepted(s.request())
+	c, reachable := w.courier(), false
+	c.cfg.AwaitBackup = func(context.Context) bool {
+		if s.row().Payment.State.Intent == "" {
+			t.Error("got a wait before the PaymentIntent is committed, want a backup that has it")
+		}
+		return reachable
+	}
+	w.settle(c)
+	s.want("issued pending")
+	reachable = true
+	w.settle(c)
+	s.want("paid succeeded", 2380)
+}
+
+// restoreRecording restores a backup, and records the later events that are before an index.
+func (s *shop) restoreRecording(backup []byte, end uint64) {
+	s.T.Helper()
+	var log []segment.Event
+	for i := range end {
+		e := s.Stored(i)
+		log = append(log, segment.Event{Raw: e.Raw, Leaf: e.Leaf, Payload: e.Payload, Detail: e.Detail})
+	}
+	s.Advance(48 * time.Hour) // Stripe has forgotten the idempotency keys
+	s.RestoreRecording(backup, nil, nil, func(w *restorelog.Writer, restored *ledger.Snapshot) {
+		tenant, err := restored.Tenant(s.Tenant)
+		v, viewErr := restored.View(tenant)
+		if err = errors.Join(err, viewErr); err != nil {
+			s.T.Fatal(err)
+		}
+		r := lost.NewRecorder(w, v)
+		for _, e := range log[v.NextIndex():] {
+			err = errors.Join(err, r.Add(&e, nil))
+		}
+		summary, finishErr := r.Finish(true)
+		if err = errors.Join(err, finishErr); err != nil || len(summary.Unrecorded) > 0 {
+			s.T.Fatalf("got %v and %+v, want everything recorded", err, summary.Unrecorded)
+		}
+	})
+}
+
+func TestRecordedPayments(t *testing.T) {
+	w := newShop(t)
+	sales := []*sale{w.draft(2380, "EUR", fake.CardVisa), w.draft(2380, "EUR", fake.CardDeclined), w.draft(2380, "EUR", fake.CardVisa), w.draft(2380, "EUR", fake.CardVisa)}
+	paid, declined, unreported, requested := sales[0], sales[1], sales[2], sales[3]
+	backup := w.Backup()
+	paid.issue().collect()
+	declined.issue().collect()
+	w.stripe.SetCard(declined.payer, fake.CardVisa)
+	w.Accepted(unreported.issue().request())
+	if _, err := w.courier().Step(t.Context()); err != nil { // it commits the PaymentIntent
+		t.Fatal(err)
+	}
+	end := w.Accepted(requested.issue().request()).Index + 1
+	requested.move(kind.InvoicePay)
+	w.settle(w.courier())
+	w.restoreRecording(backup, end)
+
+	w.settle(w.courier())
+	paid.want("paid succeeded", 2380)
+	unreported.want("paid succeeded", 2380)
+	declined.want("issued declined")
+	requested.want("issued failed the ledger was restored")
+	declined.collect().want("paid succeeded", 2380)
+	if n := len(declined.intents()); n != 1 {
+		t.Errorf("got %d PaymentIntents after the retry, want 1", n)
+	}
+	paid.atStripe("/v1/refunds?payment_intent=ID")
+	w.deliver()
+	paid.want("paid refunded", 2380)
 }
 
 func TestPaymentsOfCustomersWithOnePayer(t *testing.T) {
