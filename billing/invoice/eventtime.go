@@ -11,7 +11,8 @@ import (
 	"github.com/creto-systems/creto/nhi/canon"
 )
 
-// MaxDelay is by how much an event's own time can precede its commit time, and still count.
+// MaxDelay is by how much an event's own time can precede its commit time, and still count. Usage
+// that a restore records again has the time at which it first counted, so it has no limit.
 const MaxDelay = 35 * 24 * time.Hour
 
 // EventTime says that an invoice has the usage that happened in [From, To), whenever it was committed.
@@ -62,7 +63,8 @@ func UsedAt(leaf *verify.Leaf, payload []byte, since uint64) (int64, error) {
 	if err != nil {
 		return 0, fmt.Errorf("read event %d: %w", leaf.Index, err)
 	}
-	if plausible := leaf.Time-int64(MaxDelay) <= sent && sent < leaf.Time; plausible && sent != 0 {
+	_, again := nhi.LostUsageIndex(leaf.Token)
+	if plausible := (again || leaf.Time-int64(MaxDelay) <= sent) && sent < leaf.Time; plausible && sent != 0 {
 		return sent, nil
 	}
 	return leaf.Time, nil

@@ -499,10 +499,15 @@ func (a *allowances) cover(ctx context.Context, p part, list []invoice.Allowance
 	terms.Usage, err = a.usage(ctx, sources, p.issued)
 	for _, name := range []string{kind.Reverse, ledger.KindVoid} {
 		err = cmp.Or(err, a.client.EachAccepted(ctx, a.tenant.ID, name, span.first, a.info.GetTreeSize(), func(leaf *verify.Leaf, _ []byte) error {
-			if target, ok := invoice.TakenBack(leaf); ok && leaf.Time < max(a.reversedUntil, p.to) && target >= span.first && target <= sources.End {
+			target, ok := invoice.TakenBack(leaf)
+			if !ok || target < span.first || target > sources.End {
+				return nil
+			}
+			at, err := a.originalTime(leaf)
+			if at < max(a.reversedUntil, p.to) {
 				terms.Without = append(terms.Without, target)
 			}
-			return nil
+			return err
 		}))
 	}
 	if err = cmp.Or(err, a.placeAccounts(ctx, a.customer, terms), draft.Bill(terms)); err != nil {

@@ -37,7 +37,13 @@ func (r *restater) baseline(ctx context.Context, x *stretch, list []*stretch) (*
 		return nil, err
 	}
 	b.baseline, b.reversedUntil, b.ownTimeSince = true, r.oldUntil(), nil
-	end, err := r.snap.IndexAt(r.tenant.Slot, b.reversedUntil)
+	if r.recorded(x.record) != nil { // its usage has a later commit time in this log
+		if b.arrivedBy, err = r.timeOf(x.record.GetIssuedIndex()); err != nil {
+			return nil, err
+		}
+		b.ownTimeSince = r.ownTimeSince
+	}
+	end, err := r.subscriptionsEnd(b.reversedUntil)
 	if err != nil {
 		return nil, err
 	}
@@ -62,7 +68,7 @@ func (r *restater) baseline(ctx context.Context, x *stretch, list []*stretch) (*
 func (r *restater) setBaselines(ctx context.Context, list []*stretch) error {
 	var carried carry
 	for _, x := range list {
-		if !x.isOld() {
+		if !x.isOld() || x.failed != nil {
 			continue
 		}
 		b, err := r.baseline(ctx, x, list)

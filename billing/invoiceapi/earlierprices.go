@@ -53,10 +53,11 @@ func (r *restater) ratesOf(ctx context.Context, x *stretch, p *span) (rates, err
 		if r.lostSinceIssue(x.doc, p) {
 			return rates{}, problem(invoicing.ArchiveLoss, "the archive has lost events %s", p.lost)
 		}
-		if err := r.checkComputable(x); err != nil {
-			return rates{}, err
+		kept, err := r.keptRates(ctx, x, ratesOn(x.doc, x.doc))
+		if err == nil && r.hasLostScales(x.record, kept.meters) {
+			kept.meters, err = r.definitions(ctx, invoice.AllCharges(kept.book, &invoice.Terms{Prices: kept.prices}), x.period, x.to)
 		}
-		return r.keptRates(ctx, x, ratesOn(x.doc, x.doc))
+		return kept, err
 	}
 	r.missed.add(p.lost)
 	switch {

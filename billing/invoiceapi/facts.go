@@ -32,6 +32,7 @@ type facts struct {
 type takeBack struct {
 	index, target uint64
 	time          int64
+	original      int64  // see originalTime
 	account       nhi.ID // of the target; zero if the leaf does not say
 
 	resolved bool
@@ -60,10 +61,13 @@ func (s *session) takenBack(ctx context.Context) ([]*takeBack, error) {
 	list := []*takeBack{}
 	for _, name := range []string{kind.Reverse, ledger.KindVoid} {
 		err := s.client.EachAccepted(ctx, s.tenant.ID, name, 0, 0, func(leaf *verify.Leaf, _ []byte) error {
-			if target, ok := invoice.TakenBack(leaf); ok {
-				list = append(list, &takeBack{index: leaf.Index, target: target, time: leaf.Time, account: leaf.Account})
+			target, ok := invoice.TakenBack(leaf)
+			if !ok {
+				return nil
 			}
-			return nil
+			original, err := s.originalTime(leaf)
+			list = append(list, &takeBack{index: leaf.Index, target: target, time: leaf.Time, original: original, account: leaf.Account})
+			return err
 		})
 		if err != nil {
 			return nil, err

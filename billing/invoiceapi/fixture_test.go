@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/test/bufconn"
 
+	"github.com/creto-systems/creto/access/signin"
 	"github.com/creto-systems/creto/billing"
 	"github.com/creto-systems/creto/billing/invoice"
 	"github.com/creto-systems/creto/billing/invoicing"
@@ -68,7 +69,7 @@ func newWorldAt(t testing.TB, active uint32) *world {
 }
 
 func billingKinds(m *meter.Meter) []ledger.Kind {
-	return slices.Concat(m.Kinds(), catalog.New().Kinds(), customer.New(m).Kinds(), billing.New(m).Kinds(), stripe.New(m).Kinds(), lost.Kinds(),
+	return slices.Concat(m.Kinds(), catalog.New().Kinds(), customer.New(m).Kinds(), billing.New(m).Kinds(), stripe.New(m).Kinds(), lost.Kinds(), signin.Kinds(m),
 		[]ledger.Kind{{Name: kindReview, Since: level.RestoreReviews, Handler: reviewer{}, InApply: true}})
 }
 

@@ -33,7 +33,11 @@ func (s *session) arrivalsAfter(ctx context.Context, at int64) (*arrivals, error
 		return list, nil
 	}
 	upgrade, err := s.finalizedAt()
-	list, last := new(arrivals), at+int64(invoice.MaxDelay)
+	if err != nil {
+		return nil, err
+	}
+	list := new(arrivals)
+	last, err := s.recordedBy(at + int64(invoice.MaxDelay))
 	if err != nil || last < upgrade.time {
 		return list, err
 	}
@@ -105,7 +109,7 @@ func (r *restater) touchLate(ctx context.Context, list []*stretch, last *stretch
 	late, err := r.lateUsageOf(ctx, r.customer, last.to)
 	counted := last.to
 	if doc := r.docs[last.record.GetNumber()]; r.isTakenAsBilled(last.record, doc) {
-		counted = math.MaxInt64
+		counted, known = math.MaxInt64, last.record.GetIssuedIndex()
 	} else if doc != nil {
 		counted = doc.Terms.CommittedBy(last.to)
 	}

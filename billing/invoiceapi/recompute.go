@@ -173,7 +173,7 @@ func (r *restater) leaveOutReversed(ctx context.Context, x *stretch, b *basis, t
 	}
 	all, err := r.takenBack(ctx) // whoever pays for them now
 	for _, back := range all {
-		if x.from <= back.time && back.time < b.reversedUntil {
+		if x.from <= back.original && back.original < b.reversedUntil {
 			t.Without = append(t.Without, back.target)
 		}
 	}

@@ -179,7 +179,7 @@ func (r *restater) readStatements(ctx context.Context, list []*stretch, open []i
 		if doc, err := r.doc(record); err != nil {
 			return nil, err
 		} else if doc == nil || len(doc.Balances) != len(doc.Terms.Funds) {
-			return nil, r.cannotRestate(list[0], invoicing.MissingDocument(record))
+			return nil, r.cannotRestate(list[0], r.missingDocument(record))
 		}
 	}
 	list = slices.DeleteFunc(slices.Clone(list), func(x *stretch) bool { return x.record == nil && x.billedFrom == 0 && x.to <= r.oldUntil() })
@@ -187,6 +187,7 @@ func (r *restater) readStatements(ctx context.Context, list []*stretch, open []i
 		if x.record != nil {
 			x.doc = r.docs[x.record.GetNumber()]
 			x.own = ownStatement(x.doc)
+			x.failed = r.checkComplete(ctx, x, list)
 		}
 	}
 	if err := r.setBaselines(ctx, list); err != nil {
@@ -336,7 +337,7 @@ func (r *restater) takeBack(out *invoicing.Earlier) error {
 		}
 		if doc == nil {
 			if (replaces || record.GetIssuedIndex() >= r.upgrade.index) && !r.req.GetLeaveReversed() {
-				return problem(invoicing.MissingAdjustment, "a later invoice may have billed a part of this period: %w", invoicing.MissingDocument(record))
+				return problem(invoicing.MissingAdjustment, "a later invoice may have billed a part of this period: %w", r.missingDocument(record))
 			}
 			continue
 		}

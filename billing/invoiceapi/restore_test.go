@@ -2,6 +2,7 @@ package invoiceapi
 
 import (
 	"bytes"
+	"crypto/sha256"
 	"fmt"
 	"regexp"
 	"slices"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	access "github.com/creto-systems/creto/access/kind"
 	"github.com/creto-systems/creto/billing"
 	"github.com/creto-systems/creto/billing/invoice"
 	"github.com/creto-systems/creto/billing/invoicing"
@@ -23,6 +25,7 @@ import (
 	"github.com/creto-systems/creto/meter"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/authz/roles"
 	"github.com/creto-systems/creto/nhi/registry"
 )
 
@@ -156,13 +159,109 @@ func TestRestoreAtTheMonthsEnd(t *testing.T) {
 	}
 }
 
-func TestUsageThatIsRecordedTooLateForItsMonth(t *testing.T) {
+func TestLostUsageKeepsItsMonthHoweverLateTheRestore(t *testing.T) {
 	d := newDisaster(t)
 	backup, _ := d.loseFour()
-	d.Now = day(time.February, 27)
-	wantPhrases(t, fmt.Sprint(d.restore(backup)), "more than 35 days old")
-	wantPhrases(t, d.bill(d.acme, january, "16.00").Details.Note, "A later invoice bills")
-	wantPhrases(t, d.bill(d.acme, february, "16.00").Details.Note, "This invoice bills")
+	d.Now = day(time.April, 27)
+	wantAllRecorded(t, d.restore(backup))
+	inv := d.bill(d.acme, january, "32.00")
+	if _, err := d.check(inv, d.evidence(inv)); err != nil || strings.Contains(inv.Details.Note, "can differ") {
+		t.Errorf("got %v and the note %q, want a valid invoice with only the unknown time", err, inv.Details.Note)
+	}
+	d.send(d.event(d.shop, "april", d.acme, 1))
+	wantLines(t, d.bill(d.acme, "2026-04", "4.00"))
+}
+
+func TestMonthsOfALostCustomerAreBilled(t *testing.T) {
+	d := newDisaster(t)
+	d.Now = day(time.February, 1)
+	backup := d.backup()
+	globex := d.addCustomer("globex")
+	d.do(kind.SubscriptionSet, kind.SubscriptionBody{ID: globex, Customer: globex, Plan: "pro", Change: kind.ChangeNow})
+	d.send(d.event(d.shop, "a", globex, 1))
+	d.upload()
+	d.Now = day(time.April, 27)
+	wantAllRecorded(t, d.restore(backup))
+	d.bill(globex, "2026-04", "97.00") // 31 EUR a month
+}
+
+// spent returns what an account's only quota of a meter counts in the period of a time.
+func (d *disaster) spent(account nhi.ID, name string, at int64) (n uint64) {
+	d.WithView(d.Tenant, func(v ledger.View) {
+		c := must(d.service.Meter.QueryQuota(v, account, name, nhi.LinkID{}, at))(d.t)[0]
+		n = c.Charged + c.Excess + c.Over
+	})
+	return n
+}
+
+func TestLostUsageCountsInTheQuotaPeriodOfItsFirstCommit(t *testing.T) {
+	d := newDisaster(t)
+	d.do(kind.Set, kind.QuotaBody{Account: d.acme, Meter: "units", Period: kind.Month, Limit: 20, Mode: kind.Block})
+	backup := d.backup()
+	wrong := d.event(d.shop, "wrong", d.acme, 8)
+	d.send(d.event(d.shop, "a", d.acme, 1), d.external(d.shop, "b", "acme", 2), wrong)
+	d.Now = day(time.February, 2)
+	late := d.event(d.shop, "late", d.acme, 4)
+	late.Event.ClientTime = day(time.January, 31)
+	d.send(late)
+	for _, month := range []time.Month{time.March, time.April} {
+		d.uploadWithoutAddenda()
+		clear(d.survived[:len(d.survived)-1])
+		d.Now = day(month, 2)
+		wantAllRecorded(t, d.restore(backup))
+	}
+	d.reverse(d.Submit(wrong)[0].Index, "a mistake")
+	for month, want := range map[time.Month]uint64{time.January: 3, time.February: 4, time.March: 0, time.April: 0} {
+		if got := d.spent(d.acme, "units", day(month, 15)); got != want {
+			t.Errorf("%s: got %d units, want %d", month, got, want)
+		}
+	}
+}
+
+// signIn gives a person the rule of a group, and returns the personal account that their first sign-in creates.
+func (d *disaster) signIn(name, group string) (account nhi.ID) {
+	human, account := ledgertest.ID(name), ledgertest.ID(name+"'s account")
+	d.send(d.Event(d.Node, access.Person, &access.PersonBody{Human: human, Subject: sha256.Sum256(human[:]), Rule: group}))
+	d.Submit(d.Event(d.Node, access.Agent, &access.AgentBody{Human: human, Agent: ledgertest.ID(name + "'s agent"), Account: account}))
+	return account
+}
+
+// setRules gives each team a budget, and a sign-in rule whose group is the team's ID.
+func (d *disaster) setRules(teams ...nhi.ID) {
+	rules := new(access.RulesBody)
+	for _, team := range teams {
+		d.do(kind.Set, kind.QuotaBody{Account: team, Meter: euros, Period: kind.Total, Limit: 1e15, Mode: kind.Block})
+		rules.Rules = append(rules.Rules, access.Rule{Group: team.String(), Account: team, Actions: []string{kind.Usage}, Roles: []roles.Role{roles.Member}})
+	}
+	d.do(access.Rules, rules)
+}
+
+func TestUsageOfALostSignInGoesToItsTeam(t *testing.T) {
+	d := newDisaster(t)
+	globex, team := d.addCustomer("globex"), d.addAccount("team", d.acme)
+	d.do(kind.Set, kind.QuotaBody{Account: team, Meter: "units", Period: kind.Total, Limit: 1000, Mode: kind.Block})
+	d.setRules(team)
+	known := d.signIn("grace", team.String())
+	backup := d.backup()
+
+	newer := d.signIn("ada", team.String())
+	d.send(d.event(d.shop, "a", newer, 1), d.event(d.shop, "b", known, 2))
+	d.setRules(team, globex)
+	for _, name := range []string{"ada", "grace"} {
+		human := ledgertest.ID(name)
+		d.signIn(name, globex.String())
+		d.send(d.Event(d.Node, access.Token, &access.TokenBody{
+			Human: human, Agent: ledgertest.ID(name + "'s agent"), Token: sha256.Sum256(human[:]), Provider: "https://id.example.com",
+		}))
+	}
+	d.send(d.event(d.shop, "c", newer, 4), d.event(d.shop, "d", known, 8))
+	d.uploadWithoutAddenda()
+	wantAllRecorded(t, d.restore(backup))
+	if got := d.spent(team, "units", d.Now); got != 3 {
+		t.Errorf("got %d units in the team's quota, want 3", got)
+	}
+	d.bill(d.acme, january, "12.00")
+	d.bill(globex, january, "48.00")
 }
 
 func (d *disaster) lastRestore() (r ledger.Restore) {
@@ -199,9 +298,7 @@ func TestLostUsageKeepsItsPayer(t *testing.T) {
 	d.send(d.event(newer, "a", d.acme, 10), d.event(d.shop, "new account", team, 100))
 	d.send(d.event(d.shop, "new customer", initech, 5), d.external(d.shop, "new ID", "initech", 6))
 	d.uploadWithoutAddenda()
-	if listed := d.restore(backup)[0].Unrecorded; len(listed) != 1 || listed[0].What != "sender "+newer.ID.String() {
-		t.Errorf("got %+v, want only the newer sender", listed)
-	}
+	wantAllRecorded(t, d.restore(backup))
 	d.WithView(d.Tenant, func(v ledger.View) {
 		if _, ok := meter.LookupAccount(v, team); ok {
 			t.Error("got an account that decides no payer, want it undone")
@@ -378,6 +475,46 @@ func TestRecordedInvoice(t *testing.T) {
 	wantLines(t, d.bill(d.acme, february, "4.00"))
 }
 
+func TestOfflineCheckOfAnExportAfterARestore(t *testing.T) {
+	d := newDisaster(t)
+	globex := d.addCustomer("globex")
+	d.send(d.event(d.shop, "globex", globex, 1))
+	backup, recorded := d.loseInvoice()
+	d.upload()
+	d.Advance(24 * time.Hour)
+	d.restore(backup)
+	check := func(inv *invoice.Invoice) error {
+		log := d.export(day(time.January, 1), day(time.February, 1))
+		trust := *log.trust
+		trust.Until = []verify.TrustUntil{{Size: backup.epoch}}
+		_, err := invoicing.New(invoicing.Config{}).Check(t.Context(), invoicing.Source{Invoice: inv, Log: log, Book: d.book, Trust: &trust}, nil)
+		return err
+	}
+	err := check(recorded)
+	wantCode(t, err, invoicing.ArchiveLoss)
+	wantPhrases(t, fmt.Sprint(err), "cannot check the usage, amounts and terms of invoice INV-000001")
+
+	d.Advance(24 * time.Hour)
+	later := d.bill(globex, january, "4.00")
+	if err := check(later); err != nil {
+		t.Errorf("an invoice from after the restore: %v", err)
+	}
+	later.Net = "5.00"
+	wantCode(t, check(later), invoicing.AmountMismatch)
+}
+
+func TestReplayCompletesARecordedInvoice(t *testing.T) {
+	d := newDisaster(t)
+	backup, events := d.loseFour()
+	d.bill(d.acme, january, "32.00")
+	d.upload()
+	d.survived[0] = slices.DeleteFunc(d.survived[0], func(e survivor) bool { return e.Leaf.Kind == kind.ExternalUsage })
+	d.restore(backup)
+	d.Submit(events...)
+	d.send(d.event(d.shop, "next", d.acme, 1))
+	wantLines(t, d.bill(d.acme, february, "4.00"))
+}
+
 func TestNextInvoiceBillsWhatARecordedOneHasMissed(t *testing.T) {
 	d := newDisaster(t)
 	d.Now = day(time.January, 31)
@@ -396,7 +533,7 @@ func TestInvoiceThatCannotBeComputedAgainStaysAsBilled(t *testing.T) {
 		damage func(*disaster)
 		want   string
 	}{
-		"without its document": {(*disaster).uploadWithoutAddenda, "INV-000001"},
+		"without its document": {(*disaster).uploadWithoutAddenda, "a restore has recorded invoice INV-000001 without its document"},
 		"after a missing event": {func(d *disaster) {
 			i := slices.IndexFunc(d.survived[0], func(e survivor) bool { return e.Leaf.Kind == kind.ExternalUsage })
 			d.survived[0] = slices.Delete(d.survived[0], i, i+1)
@@ -420,22 +557,78 @@ func TestInvoiceThatCannotBeComputedAgainStaysAsBilled(t *testing.T) {
 	}
 }
 
-func TestCollectedInvoiceStaysPaid(t *testing.T) {
+func TestRecordedInvoiceIsRestated(t *testing.T) {
+	for name, c := range map[string]struct {
+		level    uint32
+		old, gap bool
+	}{
+		"level 8": {level: level.V8}, "gap": {level: level.Supported, gap: true},
+		"release 0.8": {level: level.V8, old: true}, "release 0.8 and gap": {level.V8, true, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			d := newDisasterIn(t, newWorldAt(t, c.level))
+			globex := d.addCustomer("globex")
+			d.Now = day(time.January, 31)
+			backup, events := d.loseFour()
+			d.reverse(d.send(d.event(d.shop, "wrong", d.acme, 100)), "a mistake")
+			missing := d.send(d.event(d.shop, "missing", globex, 1))
+			d.Now = day(time.February, 2)
+			draft := d.preview(d.acme, january)
+			if c.old {
+				draft.Terms.Known = 0
+			}
+			must(d.issueEvent(t.Context(), must(must(invoicing.IssueRequest{Invoice: draft}.Body())(t).Encode())(t), invoicing.Pack(draft)))(t)
+			if d.upload(); c.gap {
+				d.survived[0] = slices.Delete(d.survived[0], int(missing), int(missing)+1)
+			}
+			d.restore(backup)
+			d.useAt(day(time.January, 30), d.acme, "units", 5, kind.Dim{Name: "model", Value: "small"})
+			d.reverse(d.Submit(events[0])[0].Index, "a mistake")
+			wantLines(t, d.bill(d.acme, february, "16.00"), "reversed usage and late usage of INV-000001: 16.00")
+			d.send(d.event(d.shop, "next", d.acme, 1))
+			wantLines(t, d.bill(d.acme, "2026-03", "4.00"))
+		})
+	}
+}
+
+func TestRecordedInvoiceKeepsTheScaleOfItsUsage(t *testing.T) {
+	d := newDisaster(t)
+	d.activate("id: standard\ncurrency: EUR\neffective: 2026-01-01\ncharges:\n  - {id: units, meter: units, unit: unit, tiers: [{price: 4}]}\n")
+	d.do(kind.MeterDefine, kind.MeterBody{Name: "units", Version: 1, Unit: "unit", Aggregation: kind.Sum})
+	backup := d.backup()
+	for i := range 10 { // the new log has no such leaves, so its indexes are lower
+		d.Register(fmt.Sprint("sender ", i), registry.Service)
+	}
+	d.send(d.event(d.shop, "whole", d.acme, 1))
+	d.do(kind.MeterDefine, kind.MeterBody{Name: "units", Version: 2, Unit: "unit", Scale: 1, Aggregation: kind.Sum})
+	d.send(d.event(d.shop, "tenths", d.acme, 70))
+	d.bill(d.acme, january, "32.00")
+	d.upload()
+	d.restore(backup)
+	d.send(d.event(d.shop, "next", d.acme, 10))
+	wantLines(t, d.bill(d.acme, february, "4.00"))
+}
+
+func TestRecordedPaymentKeepsItsPaymentIntent(t *testing.T) {
 	for status, want := range map[kind.PaymentStatus]billing.State{
 		kind.PaymentSucceeded: billing.Paid, kind.PaymentDisputed: billing.Disputed, kind.PaymentDeclined: billing.Issued, kind.PaymentProcessing: billing.Issued,
 	} {
-		d := newDisaster(t)
-		d.do(kind.StripePayer, kind.StripeCustomerBody{Customer: d.acme, Stripe: "cus_1"})
-		backup, inv := d.loseInvoice()
-		number := inv.Details.Number
-		version := d.do(kind.InvoiceCollect, kind.CollectBody{Number: number}).Index
-		d.send(d.Event(d.Node, kind.StripePayment, kind.StripePaymentBody{
-			Number: number, Version: version, State: kind.PaymentState{Status: status, Intent: "pi_1", Amount: d.row(number).Due()},
-		}))
-		d.upload()
-		listed := d.restore(backup)[0].Unrecorded
-		if row := d.row(number); row.State != want || row.Payment != nil || len(listed) > 0 != status.InFlight() {
-			t.Errorf("%s: got %s with the payment %+v and the list %+v, want %s without a new attempt", status, row.State, row.Payment, listed, want)
+		for _, gap := range []bool{false, true} {
+			d := newDisaster(t)
+			backup, inv := d.loseInvoice()
+			number := inv.Details.Number
+			d.do(kind.StripePayer, kind.StripeCustomerBody{Customer: d.acme, Stripe: "cus_1"})
+			request := d.do(kind.InvoiceCollect, kind.CollectBody{Number: number}).Index
+			state := kind.PaymentState{Status: status, Intent: "pi_1", Amount: d.row(number).Due()}
+			d.send(d.Event(d.Node, kind.StripePayment, kind.StripePaymentBody{Number: number, Version: request, Queued: request, State: state}))
+			if d.upload(); gap {
+				d.survived[0] = slices.Delete(d.survived[0], int(request), int(request)+1)
+			}
+			wantAllRecorded(t, d.restore(backup))
+			if row := d.row(number); row.State != want || row.Payment == nil || row.Payment.State != state || row.Payment.Customer != "cus_1" {
+				t.Fatalf("%s: got %s with the payment %+v, want %s with %+v", status, row.State, row.Payment, want, state)
+			}
+			d.send(d.Event(d.Node, kind.StripeRefresh, kind.StripeRefreshBody{ID: "evt_1", Intent: "pi_1"}))
 		}
 	}
 }

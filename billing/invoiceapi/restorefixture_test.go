@@ -99,7 +99,10 @@ func (d *disaster) uploadWithoutAddenda() {
 }
 
 // saved is a backup with its keyring.
-type saved struct{ state, keys []byte }
+type saved struct {
+	state, keys []byte
+	epoch       uint64 // the size of its spine
+}
 
 func (d *disaster) backup() saved {
 	state := d.Backup()
@@ -107,7 +110,7 @@ func (d *disaster) backup() saved {
 	defer snap.Close()
 	var keys bytes.Buffer
 	must(backup.Write(snap, &keys, backup.Options{Content: backup.Keyring, Node: d.Node.ID, Signer: d.Node.Key, Created: d.Now, Checkpoint: d.Anchor().Note}))(d.t)
-	return saved{state, keys.Bytes()}
+	return saved{state, keys.Bytes(), snap.Epoch()}
 }
 
 // restore does all that an operator does: it restores a backup an hour later, and confirms the review.

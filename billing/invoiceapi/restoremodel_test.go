@@ -3,9 +3,11 @@ package invoiceapi
 import (
 	"crypto/sha256"
 	"fmt"
+	"iter"
 	"maps"
 	"math"
 	"math/rand/v2"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -47,6 +49,22 @@ charges:
 
 const euros = "cost_eur"
 
+// limited has the meters with quotas.
+var limited = []string{"refunds", "units", euros}
+
+// restoreSeeds yields the first n seeds, or new ones for as long as CRETO_RESTORE_FOR says.
+func restoreSeeds(t *testing.T, n uint64) iter.Seq[uint64] {
+	first, more := uint64(0), func(seed uint64) bool { return seed < n }
+	if text := os.Getenv("CRETO_RESTORE_FOR"); text != "" {
+		end := time.Now().Add(must(time.ParseDuration(text))(t))
+		first, more = uint64(time.Now().UnixNano()), func(uint64) bool { return time.Now().Before(end) }
+	}
+	return func(yield func(uint64) bool) {
+		for seed := first; more(seed) && yield(seed); seed++ {
+		}
+	}
+}
+
 // history makes random usage of every kind, for two customers and an account that nobody pays for.
 type history struct {
 	*disaster
@@ -60,6 +78,10 @@ type history struct {
 	open       []*work
 	reports    []ledgertest.Signed // since the backup
 	reversible []uint64
+
+	// These are newer than the backup, or else zero.
+	newcomer *ledgertest.Identity
+	personal nhi.ID // of a sign-in, below acme
 }
 
 // work is a lease, a model call or a sandbox.
@@ -112,9 +134,12 @@ func newHistory(t *testing.T, seed uint64) *history {
 	})
 	h.accounts = []nhi.ID{h.acme, h.addCustomer("globex"), ledgertest.ID("own")}
 	h.do(kind.Account, kind.AccountBody{ID: h.accounts[2], Type: "team"})
+	h.setRules(h.acme)
 	for _, account := range h.accounts {
-		for _, name := range []string{"refunds", euros} {
-			h.do(kind.Set, kind.QuotaBody{Account: account, Meter: name, Period: kind.Total, Limit: 1e15, Mode: kind.Block})
+		for _, name := range limited {
+			for _, period := range []kind.Period{kind.Month, kind.Total} {
+				h.do(kind.Set, kind.QuotaBody{Account: account, Meter: name, Period: period, Limit: 1e15, Mode: kind.Block})
+			}
 		}
 		h.do(registry.KindTokenCreate, &registry.TokenCreateBody{
 			Token: sha256.Sum256(account[:]), Agent: h.bot.ID, Link: h.link.ID, Account: account,
@@ -167,9 +192,27 @@ func (h *history) byToken(by *ledgertest.Identity, name string, account nhi.ID, 
 
 func (h *history) amount() uint64 { return 1 + h.random.Uint64N(9) }
 
+// addNewcomers creates a sender, and lets a person sign in.
+func (h *history) addNewcomers() {
+	h.newcomer, h.personal = h.Register("newcomer", registry.Service), h.signIn("ada", h.acme.String())
+}
+
+// replayAsNewSender creates the newcomer again, and sends its events in the new name.
+func (h *history) replayAsNewSender() {
+	successor := h.Register("successor", registry.Service)
+	for _, e := range h.reports {
+		if again := *e.Event; e.By == h.newcomer {
+			again.Agent = successor.ID
+			h.submit(ledgertest.Signed{Event: &again, By: successor})
+		}
+	}
+}
+
 func (h *history) step() {
 	account := h.accounts[h.random.IntN(len(h.accounts))]
-	switch n := h.random.IntN(16); {
+	switch n := h.random.IntN(18); {
+	case n >= 16 && h.newcomer != nil:
+		h.report(h.event(h.newcomer, fmt.Sprint(h.Now), account, h.amount()), h.event(h.shop, fmt.Sprint(h.Now), h.personal, h.amount()))
 	case n == 0:
 		h.report(h.event(h.shop, fmt.Sprint(h.Now), account, h.amount()), h.external(h.till, fmt.Sprint(h.Now), "acme", h.amount()))
 	case n == 1:
@@ -276,20 +319,26 @@ func (h *history) sandbox(account nhi.ID) *work {
 	}}
 }
 
-// totals returns the usage by account and meter, the quotas and budgets, and the customers' invoices.
+// totals returns the usage by account and meter, February's quotas and budgets, and the customers' invoices.
 func (h *history) totals() map[string]string {
-	totals := make(map[string]string)
+	totals, usage := make(map[string]string), make(map[string]uint64)
 	h.WithView(h.Tenant, func(v ledger.View) {
 		sums := must(h.meter.QueryUsage(v, meter.UsageQuery{From: day(time.February, 1), To: day(time.March, 1), ByAccount: true, ByLink: true}, math.MaxInt64))(h.t)
 		for _, row := range sums.Rows {
 			if row.Sum > 0 && row.Meter != euros { // the cost of a call is only in the budgets
-				totals[fmt.Sprint("usage ", row.Account, row.Link, row.Meter)] = fmt.Sprint(row.Sum)
+				if row.Account == h.personal {
+					row.Account = h.acme
+				}
+				usage[fmt.Sprint("usage ", row.Account, row.Link, row.Meter)] += row.Sum
 			}
 		}
+		for key, sum := range usage {
+			totals[key] = fmt.Sprint(sum)
+		}
 		for _, account := range h.accounts {
-			for _, name := range []string{"refunds", euros} {
-				for _, c := range must(h.meter.QueryQuota(v, account, name, h.link.ID, h.Now))(h.t) {
-					totals[fmt.Sprint("quota ", c.Account, c.Link, name)] = fmt.Sprint(c.Charged+c.Excess+c.Over, " spent and held ", c.Open)
+			for _, name := range limited {
+				for _, c := range must(h.meter.QueryQuota(v, account, name, h.link.ID, day(time.February, 10)))(h.t) {
+					totals[fmt.Sprint("quota ", c.Account, c.Link, name, c.Quota.Period)] = fmt.Sprint(c.Charged+c.Excess+c.Over, " spent and held ", c.Open)
 				}
 			}
 		}
@@ -311,8 +360,9 @@ func wantAllRecorded(t *testing.T, summaries []lost.Summary) {
 }
 
 func TestRestoredTotalsEqualThoseWithoutTheDisaster(t *testing.T) {
-	for seed := range uint64(24) {
-		replay, atMonthsEnd := seed%2 == 0, seed%3 == 0
+	for seed := range restoreSeeds(t, 24) {
+		replay, monthsLater := seed%2 == 0, []time.Month{1, 0, 0, 3, 0, 0}[seed%6]
+		atMonthsEnd := monthsLater > 0
 		t.Run(fmt.Sprint(seed, " replay ", replay), func(t *testing.T) {
 			h := newHistory(t, seed)
 			steps := 60
@@ -324,6 +374,7 @@ func TestRestoredTotalsEqualThoseWithoutTheDisaster(t *testing.T) {
 			survivor.advance()
 			backup := h.backup()
 			h.reports = nil
+			h.addNewcomers()
 			for range steps {
 				h.step()
 			}
@@ -339,9 +390,12 @@ func TestRestoredTotalsEqualThoseWithoutTheDisaster(t *testing.T) {
 			want := h.totals()
 
 			if atMonthsEnd {
-				h.Now = day(time.March, 1)
+				h.Now = day(time.February+monthsLater, 1)
 			}
 			wantAllRecorded(t, h.restore(backup))
+			if replay {
+				h.replayAsNewSender()
+			}
 			for _, e := range h.reports {
 				if e.Event.Kind == kind.Close && e.Event.Gateway != nil {
 					e.By = h.Node
@@ -388,7 +442,7 @@ func TestSettledReservationCannotBeMadeAgain(t *testing.T) {
 
 // A second restore of the same backup loses the work of two clusters.
 func TestTotalsAfterASecondRestore(t *testing.T) {
-	for seed := range uint64(12) {
+	for seed := range restoreSeeds(t, 12) {
 		firstIsKnown := seed%2 == 0 // to the first restore
 		t.Run(fmt.Sprint(seed, " ", firstIsKnown), func(t *testing.T) {
 			// The second history is the same without a disaster.

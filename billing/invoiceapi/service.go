@@ -216,7 +216,7 @@ func (s *service) GetInvoiceDocument(ctx context.Context, req *cretov1.GetInvoic
 			return err
 		}
 		if inv == nil {
-			return invoicing.MissingDocument(record)
+			return x.missingDocument(record)
 		}
 		r = &cretov1.InvoiceResult{Customer: record.GetCustomer(), Issued: record, AlreadyIssued: true, Read: x.info, Warnings: x.review(ctx, record, inv)}
 		return setDocument(r, inv)

@@ -85,7 +85,7 @@ func (r *restater) firstUse() (int64, error) {
 	for _, x := range assigned {
 		first = min(first, cmp.Or(x.first, first))
 	}
-	return r.timeOf(first)
+	return r.originalTimeOf(first)
 }
 
 // billable returns the stretches that the new invoice can settle. A month without an invoice is one if
@@ -111,7 +111,7 @@ func (r *restater) billable(ctx context.Context) ([]*stretch, error) {
 	if issued == 0 || issued < r.upgrade.index || len(assigned) > 0 {
 		err = r.warnUnbilled(ctx, first, start)
 	}
-	list := r.stretches(start - int64(invoice.MaxDelay))
+	list := r.stretches(r.lostSince(start) - int64(invoice.MaxDelay))
 	for _, x := range list {
 		if x.record == nil && x.to <= start {
 			x.billedFrom = start
@@ -208,7 +208,7 @@ func (r *restater) knownTo(last *cretov1.Invoice) (k knowledge, err error) {
 	if err != nil {
 		return k, err
 	}
-	if r.isTakenAsBilled(last, doc) {
+	if r.isTakenAsBilled(last, doc) && (doc == nil || !isOld(doc)) {
 		known := last.GetIssuedIndex()
 		return knowledge{known, known, known, known}, nil
 	}
@@ -258,10 +258,6 @@ func (r *restater) touch(ctx context.Context, list []*stretch) error {
 		}
 		if err := r.touchLate(ctx, list, last, known.reversals); err != nil {
 			return err
-		}
-		// Usage that was too old for its month is billed in that of the restore instead.
-		if r.recorded(record) != nil && !r.isTakenAsBilled(record, r.docs[record.GetNumber()]) {
-			mark(last.from, last.to, "")
 		}
 		// The rest of a billing period subtracts what this one would be now.
 		if doc := r.docs[record.GetNumber()]; doc != nil && isOld(doc) && r.isContinued(record) {
@@ -351,7 +347,7 @@ func (r *restater) touchReassigned(ctx context.Context, list []*stretch, since u
 		return err
 	}
 	for _, a := range assigned {
-		from, err := r.timeOf(cmp.Or(a.first, r.wholeFrom))
+		from, err := r.originalTimeOf(cmp.Or(a.first, r.wholeFrom))
 		if err != nil {
 			return err
 		}

@@ -44,7 +44,7 @@ type CheckResult struct {
 func (s *Service) Check(ctx context.Context, src Source, earlier []Source) (*CheckResult, error) {
 	r, err := s.check(ctx, src, earlier)
 	if _, isEvidence := src.Log.(*Evidence); err != nil && !isEvidence {
-		err = s.explainRecordedAgain(ctx, src.Invoice, err)
+		err = s.explainLostLog(ctx, src, err)
 	}
 	return r, err
 }

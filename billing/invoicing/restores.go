@@ -2,6 +2,7 @@ package invoicing
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -49,7 +50,7 @@ func (g *gap) notes(from, to int64, byEventTime bool) (notes []string) {
 	if unknown < to && from < g.Resumed {
 		notes = append(notes, fmt.Sprintf("Usage from %s to %s is unknown after a failure of the ledger, and may be missing from this invoice.", text(unknown), text(g.Resumed)))
 	}
-	if inOwnPeriod := byEventTime && g.recorded-g.Cutoff <= int64(invoice.MaxDelay); g.recorded == 0 || inOwnPeriod {
+	if g.recorded == 0 || byEventTime {
 		return notes
 	}
 	again := fmt.Sprintf("Usage from %s to %s was lost, and recorded again by %s.", text(g.Cutoff), text(c.Through), text(g.recorded))
@@ -63,31 +64,64 @@ func (g *gap) notes(from, to int64, byEventTime bool) (notes []string) {
 	return notes
 }
 
-// explainRecordedAgain replaces an error of Check if a restore has recorded exactly this invoice again.
-// The log that it was computed from is lost, so a difference shows no fault.
-func (s *Service) explainRecordedAgain(ctx context.Context, inv *invoice.Invoice, mismatch error) error {
+// explainLostLog replaces an error of Check if the invoice may have been computed from a log that a
+// restore has lost. A difference from the export then shows no fault.
+func (s *Service) explainLostLog(ctx context.Context, src Source, mismatch error) error {
+	inv := src.Invoice
 	ref, err := parseRef(inv)
-	if err != nil || s.offline() || inv.Details.Number == "" {
+	if err != nil || inv.Details.Number == "" {
 		return mismatch
 	}
-	var again bool
-	err = s.call(ctx, func(ctx context.Context, cl Client) error {
+	again, err := s.isRecordedAgain(ctx, ref.tenant, inv)
+	switch {
+	case again:
+		return newError(ArchiveLoss, "invoice %s is the one on the ledger, but a restore has recorded it again, and the log that it was computed from is lost; %s",
+			inv.Details.Number, verifyEarlier)
+	case err != nil && isMismatch(mismatch) && mayPredateRestore(src):
+		return newError(ArchiveLoss, "cannot check the usage, amounts and terms of invoice %s: a restore has lost a part of its period's log, "+
+			"and the invoice's date is not after that restore; %s", inv.Details.Number, verifyEarlier)
+	}
+	return mismatch
+}
+
+const verifyEarlier = "verify it with its earlier evidence and the trust file from before the restore"
+
+// isMismatch reports whether an error says that an invoice differs from a valid log.
+func isMismatch(err error) bool {
+	e, ok := errors.AsType[*Error](err)
+	return ok && (e.Code == AmountMismatch || e.Code == MeterMismatch || e.Code == TermsMismatch)
+}
+
+// mayPredateRestore reports whether a restore lies between the two heads of a verified export, and the
+// invoice is dated no later than the second. Only the ledger can say whether it was issued before the restore.
+func mayPredateRestore(src Source) bool {
+	h, start := src.Log.Header(), new(verify.SpineLeaf)
+	end, err := verify.DecodeSpineLeaf(h.End.Spine)
+	if err == nil && h.Start != nil {
+		start, err = verify.DecodeSpineLeaf(h.Start.Spine)
+	}
+	if err != nil || src.Trust == nil || src.Invoice.Details.Issued > issueDate(end.Time) {
+		return false
+	}
+	return slices.ContainsFunc(src.Trust.Until, func(u verify.TrustUntil) bool { return start.Epoch <= u.Size && u.Size < end.Epoch })
+}
+
+// isRecordedAgain reports whether a restore has recorded exactly this invoice again. It fails if the
+// ledger cannot be asked.
+func (s *Service) isRecordedAgain(ctx context.Context, tenant nhi.ID, inv *invoice.Invoice) (again bool, _ error) {
+	err := s.call(ctx, func(ctx context.Context, cl Client) error {
 		of := &cretov1.GetInvoiceRequest_Number{Number: inv.Details.Number}
-		r, err := cretov1.NewBillingServiceClient(cl).GetInvoice(ctx, &cretov1.GetInvoiceRequest{Tenant: ref.tenant[:], Which: of})
+		r, err := cretov1.NewBillingServiceClient(cl).GetInvoice(ctx, &cretov1.GetInvoiceRequest{Tenant: tenant[:], Which: of})
 		if err != nil || !IsRecordOf(r.GetInvoice(), inv) {
 			return err
 		}
-		gaps, err := fetchGaps(ctx, cl, ref.tenant)
+		gaps, err := fetchGaps(ctx, cl, tenant)
 		again = slices.ContainsFunc(gaps, func(g gap) bool {
 			return g.Index < r.GetInvoice().GetIssuedIndex() && r.GetInvoice().GetIssuedNs() < g.Resumed
 		})
 		return err
 	})
-	if err != nil || !again {
-		return mismatch
-	}
-	return newError(ArchiveLoss, "invoice %s is the one on the ledger, but a restore has recorded it again, and the log that it was computed from is lost; "+
-		"verify it with its earlier evidence and the trust file from before the restore", inv.Details.Number)
+	return again, err
 }
 
 func fetchGaps(ctx context.Context, cl Client, tenant nhi.ID) (gaps []gap, _ error) {

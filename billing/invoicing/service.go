@@ -42,6 +42,8 @@ type Source struct {
 	Log     Log
 	Book    *price.Book
 	Books   []*price.Book // the others in its terms, unless the evidence or the cluster has them
+	// Trust is the trust file that verifies an exported Log. It shows where restores have ended the log, and can be nil.
+	Trust *verify.Trust
 }
 
 // Config holds the dependencies of a Service.

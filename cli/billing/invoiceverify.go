@@ -71,6 +71,9 @@ release computed a wrong amount. Unchecked inputs do not change the exit code.`,
 				if src, _, err = files.read(c.Context(), env, args[0]); err != nil {
 					return err
 				}
+				if src.Trust, err = env.ReadTrust(); err != nil {
+					return err
+				}
 				src.Log = levelNoter{src.Log, &newerCluster}
 			}
 			src.Books = others
