@@ -143,6 +143,31 @@ func TestSecondRestore(t *testing.T) {
 	}
 }
 
+func TestSecondRestoreWithALostSender(t *testing.T) {
+	for _, newestFirst := range []bool{false, true} {
+		d := newDisaster(t)
+		backup := d.backup()
+		d.send(d.event(d.Register("newer", registry.Service), "one", d.acme, 9))
+		d.upload()
+		d.restore(backup)
+		if d.upload(); newestFirst {
+			slices.Reverse(d.survived)
+		}
+		wantAllRecorded(t, d.restore(backup))
+		d.bill(d.acme, january, "36.00")
+	}
+}
+
+func TestRecordedPricesAreNamed(t *testing.T) {
+	d := newDisaster(t)
+	backup := d.backup()
+	d.sell("standard", 20, "meter: units, tiers: [{price: 400}]")
+	d.upload()
+	if got := d.restore(backup)[0].Prices; !slices.Equal(got, []string{`"standard" from 2026-01-20`}) {
+		t.Errorf("got the prices %q", got)
+	}
+}
+
 func TestRestoreAtTheMonthsEnd(t *testing.T) {
 	d := newDisaster(t)
 	d.Now = day(time.February, 1) - int64(time.Minute)

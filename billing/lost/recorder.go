@@ -54,6 +54,7 @@ type requestID struct {
 type source struct {
 	requestID
 	branch int
+	again  bool // an earlier restore has recorded it
 }
 
 // branch is one continuation of the restored state that is lost.
@@ -79,7 +80,8 @@ type entry struct {
 	addenda []nhi.Addendum
 	again   bool // an earlier restore has recorded it
 	// reserved is the commit time of the model call that it settles, if that is lost too.
-	reserved int64
+	reserved   int64
+	deployment string // of that call
 }
 
 type pendingEvent struct {
@@ -172,7 +174,7 @@ func (r *Recorder) add(x *entry) error {
 	if err := b.note(x); err != nil {
 		return err
 	}
-	if first, seen := r.intents[x.signed.Gateway.Intent]; x.again && seen && first.branch < r.number && !isAboutAccount(leaf.Kind) {
+	if first, seen := r.intents[x.signed.Gateway.Intent]; seen && (x.again || first.again) && first.branch < r.number && !isAboutAccount(leaf.Kind) {
 		b.recorded[leaf.Index] = first.requestID
 		return nil
 	}
@@ -205,7 +207,7 @@ func (r *Recorder) queue(x *entry, ev restorelog.Event, done func(refusal string
 	if x != nil {
 		r.branch.recorded[x.Leaf.Index] = id
 		if _, seen := r.intents[ev.Gateway.Intent]; !seen {
-			r.intents[ev.Gateway.Intent] = source{id, r.number}
+			r.intents[ev.Gateway.Intent] = source{id, r.number, x.again}
 		}
 	}
 	if _, had := r.indexes[id]; had {

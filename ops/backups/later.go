@@ -63,8 +63,9 @@ func ReplayLater(ctx context.Context, c LaterConfig) (all []Later, problems []st
 	return all, problems, nil
 }
 
-// laterClusters returns the restore IDs of the clusters that have an object from after the backup.
-// It adds the last cluster unless the backup is its end, because a rollback leaves events of an earlier time.
+// laterClusters returns the restore IDs of the clusters that have an object from after the backup,
+// the earliest first. It adds the last cluster unless the backup is its end, because a rollback leaves events
+// of an earlier time.
 func (c *LaterConfig) laterClusters(d *Download) (restores []string) {
 	created := time.Unix(0, c.Restored.Created)
 	add := func(restore string, at time.Time, index uint64) {
@@ -86,7 +87,18 @@ func (c *LaterConfig) laterClusters(d *Download) (restores []string) {
 			restores = append(restores, last.restore)
 		}
 	}
+	slices.SortStableFunc(restores, func(a, b string) int { return d.firstWrite(a).Compare(d.firstWrite(b)) })
 	return restores
+}
+
+// firstWrite returns the time of a cluster's oldest backup.
+func (d *Download) firstWrite(restore string) (first time.Time) {
+	for _, e := range d.all {
+		if e.restore == restore && (first.IsZero() || e.at.Before(first)) {
+			first = e.at
+		}
+	}
+	return first
 }
 
 // replayCluster replays a cluster's log from its newest usable base.
