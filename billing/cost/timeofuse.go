@@ -106,11 +106,41 @@ func (w *window) useLabel(d *invoice.Draft, leaf *verify.Leaf, payload []byte) (
 			callDay = dateOf(began)
 		}
 		index = b.Call
+	} else if isRecordedUsage(leaf) {
+		deployment = recordedDeployment(payload)
 	}
 	account := w.accountAt(origin, index)
 	label := append([]byte(labelStart), account[:]...)
 	label = binary.BigEndian.AppendUint64(label, w.positionAt(account, index).since)
 	return string(binary.BigEndian.AppendUint32(label, uint32(callDay))) + deployment, nil
+}
+
+// isRecordedUsage reports whether a leaf is usage that a restore has recorded again.
+func isRecordedUsage(leaf *verify.Leaf) bool {
+	_, isRecorded := nhi.LostUsageIndex(leaf.Token)
+	return isRecorded && leaf.Kind == kind.Usage
+}
+
+// recordedDeployment returns the deployment of a model call that a restore has recorded as usage. It
+// returns "" for other usage, and if the call names its provider.
+func recordedDeployment(payload []byte) (deployment string) {
+	ev, err := nhi.DecodeEvent(payload)
+	if err != nil {
+		return ""
+	}
+	b, err := kind.DecodeUsageBody(ev.Body)
+	if err != nil {
+		return ""
+	}
+	for _, d := range b.Dims {
+		switch d.Name {
+		case kind.DimProvider:
+			return ""
+		case kind.DimDeployment:
+			deployment = d.Value
+		}
+	}
+	return deployment
 }
 
 // reservation returns when and on which deployment a settled call was reserved.

@@ -2,6 +2,7 @@ package lost
 
 import (
 	"fmt"
+	"time"
 
 	"github.com/creto-systems/creto/billing"
 	"github.com/creto-systems/creto/ledger/level"
@@ -56,6 +57,8 @@ func (r *Recorder) addRecord(x *entry) (err error) {
 		return r.addCollection(x)
 	case kind.StripePayment:
 		return r.addPayment(x)
+	case kind.BookActivate:
+		return r.addPrices(x)
 	case KindNumber:
 		return r.addVoidedNumber(x)
 	case kind.InvoicePay, kind.InvoiceDispute, kind.InvoiceVoid:
@@ -81,6 +84,22 @@ func (r *Recorder) addRecord(x *entry) (err error) {
 		return err
 	}
 	return r.record(x, ev, r.branch.counts(what, fixRepeat))
+}
+
+// addPrices records the approval of a price book, and names it, because it may be what the restore is meant to undo.
+func (r *Recorder) addPrices(x *entry) error {
+	var book kind.BookBody
+	if err := canon.Unmarshal(x.signed.Body, &book); err != nil {
+		return err
+	}
+	b, name := r.branch, fmt.Sprintf("%q from %s", book.ID, time.Unix(0, book.Effective).UTC().Format(time.DateOnly))
+	return r.record(x, restorelog.Event{Event: x.signed, Addenda: x.addenda}, func(refusal string) {
+		if refusal == "" {
+			b.Prices = append(b.Prices, name)
+		} else {
+			b.counts("the price book "+name, fixRepeat)(refusal)
+		}
+	})
 }
 
 // addDocument records an invoice or a credit note with its number and date.

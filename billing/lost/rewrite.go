@@ -37,6 +37,8 @@ type openCall struct {
 	reserved verify.Quantity // money
 	state    kind.CallState
 	since    int64 // commit time
+
+	deployment string
 }
 
 // rewriter turns a lost event with quantities into events that the restored state accepts.
@@ -80,7 +82,7 @@ func (w *rewriter) noteCall(x *entry) error {
 		if err != nil {
 			return err
 		}
-		w.calls[leaf.Index] = &openCall{leaf.Account, verify.Quantity{Meter: kind.MoneyMeter(b.Currency), N: b.MaxCost}, kind.CallState{Spare: b.Spare > 0}, leaf.Time}
+		w.calls[leaf.Index] = &openCall{leaf.Account, verify.Quantity{Meter: kind.MoneyMeter(b.Currency), N: b.MaxCost}, kind.CallState{Spare: b.Spare > 0}, leaf.Time, b.Deployment}
 	case kind.CallProgress:
 		b, err := kind.DecodeCallProgressBody(body)
 		if err != nil {
@@ -99,7 +101,7 @@ func (w *rewriter) noteCall(x *entry) error {
 		if c := w.calls[b.Call]; c != nil && b.Unresolved {
 			c.state.Unresolved = true
 		} else if c != nil {
-			x.reserved = c.since
+			x.reserved, x.deployment = c.since, c.deployment
 			delete(w.calls, b.Call)
 		}
 	}
@@ -288,6 +290,9 @@ func (w *rewriter) call(v ledger.View, x *entry, account nhi.ID, billable bool) 
 		}
 		for name, value := range item.Dims { // Encode sorts
 			usage.Dims = append(usage.Dims, kind.Dim{Name: name, Value: value})
+		}
+		if x.deployment != "" && len(usage.Dims) < kind.MaxDims {
+			usage.Dims = append(usage.Dims, kind.Dim{Name: kind.DimDeployment, Value: x.deployment})
 		}
 		ev := x.signed
 		ev.ID, ev.Kind, ev.Agent, ev.Account, ev.Seq = newID(leaf, i), kind.Usage, leaf.Agent, account, nhi.Seq{}

@@ -16,6 +16,7 @@ type Summary struct {
 	Records     uint64   `json:"billing_records,omitempty"` // such as customers, subscriptions, payments and reversals
 	Invoices    []string `json:"invoices,omitempty"`
 	CreditNotes []string `json:"credit_notes,omitempty"`
+	Prices      []string `json:"prices,omitempty"` // the approved versions of books
 	// Unrecorded is what needs a person.
 	Unrecorded []Unrecorded `json:"unrecorded,omitempty"`
 }

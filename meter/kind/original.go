@@ -35,3 +35,6 @@ func DecodeOriginal(encoded string) (_ *Original, quotes string, ok bool) {
 	}
 	return &both.Original, string(both.Quotes), true
 }
+
+// DimDeployment has the gateway's deployment in the usage that stands for a lost model call.
+const DimDeployment = "creto.deployment"

@@ -41,6 +41,11 @@ func describeSummary(s *lost.Summary) (items []restorereview.Item) {
 	if s.Records > 0 {
 		note("Other billing records, such as payments and subscriptions: %d", s.Records)
 	}
+	for _, name := range s.Prices {
+		item := warning("the price book " + name + " was approved later, and stays in force")
+		item.Advice = "if its prices are wrong, publish and approve the right ones with the same date"
+		items = append(items, item)
+	}
 	for _, u := range s.Unrecorded {
 		text := fmt.Sprintf("not recorded: %s (events: %d", u.What, u.Events)
 		for _, meter := range slices.Sorted(maps.Keys(u.Quantities)) {

@@ -16,6 +16,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/creto-systems/creto/test/fakes/provider"
 	"github.com/creto-systems/creto/test/internal/expect"
 	"github.com/creto-systems/creto/test/lane"
 )
@@ -138,6 +139,10 @@ func everyHostIsLost(t *testing.T, c *company) {
 		t.Fatalf("want none of setup's own tokens in:\n%s", review)
 	}
 	c.modelsAt(hosts[0], leaver.token).claude(t, "Hello.").want(t, http.StatusUnauthorized)
+	statement := o.authority.try(t, "usage", "statement", time.Now().UTC().Format("2006-01")).stdout
+	if strings.Contains(statement, ",,"+provider.Claude+",") || !strings.Contains(statement, provider.Claude) {
+		t.Fatalf("want a provider for each model call in:\n%s", statement)
+	}
 	c.modelsAt(hosts[1], ada.token).claude(t, "Hello.").wantAnswer(t)
 	eve, mia := c.people["eve"], c.people["mia"]
 	eve.login(t)
