@@ -58,6 +58,9 @@ type Manager struct {
 	Store     Store
 	Authority Signer    // the tenant's authority or its deputy; not needed for List
 	Suite     nhi.Suite // of new keys; zero means the weakest that the cluster accepts
+
+	// Notef, if set, tells the user about stored files that the ledger does not match. Calls can be concurrent.
+	Notef func(format string, args ...any)
 }
 
 type body interface{ Encode() ([]byte, error) }

@@ -163,8 +163,11 @@ func (m *Manager) profile(ctx context.Context, spec Spec, parentAccount nhi.ID) 
 		if err != nil && status.Code(err) != codes.NotFound {
 			return nil, err
 		}
+		if err != nil && !p.Link.IsZero() {
+			return m.replaceLost(ctx, p, spec, parentAccount)
+		}
 		if r.GetIdentity().GetStatus() != registry.Revoked.String() {
-			return p, nil
+			return p, m.resetUndelegated(ctx, p)
 		}
 		if err := m.Store.Remove(p.ID, name); err != nil {
 			return nil, err
@@ -234,7 +237,7 @@ func (m *Manager) checkUnchanged(ctx context.Context, p *Profile, spec Spec, iss
 	if p.Parent != spec.Parent {
 		return fmt.Errorf("agent %q already exists with a different parent (%s); revoke it first or choose another name", p.Name, cmp.Or(p.Parent, "none"))
 	}
-	link, invalid, err := m.link(ctx, p.Link)
+	link, invalid, err := m.storedLink(ctx, p)
 	switch {
 	case err != nil:
 		return err

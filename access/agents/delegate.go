@@ -214,7 +214,7 @@ func (m *Manager) issuer(ctx context.Context, parent string, owner Signer) (*iss
 	if err != nil {
 		return nil, fmt.Errorf("parent %w", err)
 	}
-	link, invalid, err := m.link(ctx, p.Link)
+	link, invalid, err := m.storedLink(ctx, p)
 	switch {
 	case err != nil:
 		return nil, err

@@ -95,7 +95,7 @@ func (m *Manager) renewingIssuer(ctx context.Context, p *Profile, old *registry.
 
 // renew issues nothing if installed, the result of installPending, is what the renewal asks for.
 func (m *Manager) renew(ctx context.Context, p *Profile, r Renewal, installed *Profile) (*Renewed, error) {
-	old, _, err := m.link(ctx, p.Link)
+	old, err := m.linkToRenew(ctx, p)
 	if err != nil {
 		return nil, err
 	}

@@ -70,6 +70,12 @@ func (s Store) TokenFile(name string) string { return filepath.Join(s.Dir, name+
 
 func (s Store) profileFile(name string) string { return filepath.Join(s.Dir, name+".json") }
 
+// files returns the paths of an agent's files. The profile is last, so that an interrupted removal
+// or move can be repeated.
+func (s Store) files(name string) []string {
+	return []string{s.TokenFile(name), mailboxKeyFile(s.KeyFile(name)), s.KeyFile(name), s.profileFile(name)}
+}
+
 // Load returns the profile of a fully created agent, given its name or ID.
 func (s Store) Load(name string) (*Profile, error) {
 	if id, err := nhi.ParseID(name); err == nil {
@@ -156,7 +162,7 @@ func (s Store) Remove(id nhi.ID, name string) error {
 			return err
 		}
 	}
-	for _, path := range []string{s.TokenFile(p.Name), mailboxKeyFile(s.KeyFile(p.Name)), s.KeyFile(p.Name), s.profileFile(p.Name)} {
+	for _, path := range s.files(p.Name) {
 		if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}

@@ -112,7 +112,7 @@ func (o *delegationOptions) byLogin(env *cmdenv.Env) bool {
 func (o *delegationOptions) withAuthority(ctx context.Context, env *cmdenv.Env, fn func(_ context.Context, _ *agents.Manager, w *signing.Actor) error) error {
 	if o.byLogin(env) {
 		return (signing.Requests{Env: env}).Act(ctx, func(ctx context.Context, w *signing.Actor) error {
-			return fn(ctx, &agents.Manager{Client: w.Client, Tenant: w.Tenant(), Authority: requestSigner(w)}, w)
+			return fn(ctx, &agents.Manager{Client: w.Client, Tenant: w.Tenant(), Authority: requestSigner(w), Notef: env.Infof}, w)
 		})
 	}
 	authority, err := o.readAuthority(ctx, env)
@@ -120,7 +120,7 @@ func (o *delegationOptions) withAuthority(ctx context.Context, env *cmdenv.Env, 
 		return err
 	}
 	return withManager(ctx, env, func(ctx context.Context, m *agents.Manager) error {
-		m.Authority = authority
+		m.Authority, m.Notef = authority, env.Infof
 		return fn(ctx, m, new(signing.Actor))
 	})
 }
