@@ -14,17 +14,14 @@ import (
 	"github.com/creto-systems/creto/gateway/calls"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/meter"
-	"github.com/creto-systems/creto/meter/catalog"
+	"github.com/creto-systems/creto/meter/budgets"
 	meterkind "github.com/creto-systems/creto/meter/kind"
-	"github.com/creto-systems/creto/meter/limits"
-	"github.com/creto-systems/creto/meter/versions"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
 	"github.com/creto-systems/creto/oversight"
 	"github.com/creto-systems/creto/oversight/approvalapi"
 	"github.com/creto-systems/creto/oversight/kind"
 	"github.com/creto-systems/creto/oversight/restorereview"
-	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
 // maxRestoreRequests is how many approval requests the page of a restore lists.
@@ -160,9 +157,7 @@ func (p *restorePage) addOpenWork(state *approvalapi.State) {
 		var leases []*meter.Lease
 		leases, from = meter.HeldLeases(v, from, math.MaxInt)
 		for _, l := range leases {
-			d, _ := catalog.Lookup(v, l.Meter, versions.Latest)
-			unit := limits.Meter{Name: l.Meter, Definition: &cretov1.Meter{Unit: d.Unit, Scale: uint32(d.Scale), Standard: d.Standard}}
-			p.Reservations = append(p.Reservations, heldReservation{l.ID, identityName(state, l.Holder), unit.Format(l.Held()) + " of " + l.Meter, l.GrantedAt})
+			p.Reservations = append(p.Reservations, heldReservation{l.ID, identityName(state, l.Holder), heldAmount(v, l), l.GrantedAt})
 		}
 		if from == 0 {
 			break
@@ -191,6 +186,11 @@ func (p *restorePage) addOpenWork(state *approvalapi.State) {
 	if stop := oversight.StopOf(v, nhi.ID{}); stop != nil && !stop.By.IsZero() {
 		p.StoppedBy = identityName(state, stop.By)
 	}
+}
+
+// heldAmount returns what a lease holds in its meter's unit, such as "20.00 USD".
+func heldAmount(v ledger.View, l *meter.Lease) string {
+	return budgets.UnitOf(v, l.Meter).Format(l.Held())
 }
 
 func (c restorePages) show(r *request) error {

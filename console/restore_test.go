@@ -9,6 +9,8 @@ import (
 	"github.com/creto-systems/creto/console/report"
 	"github.com/creto-systems/creto/evidence/modelcall"
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/ledgertest"
+	metering "github.com/creto-systems/creto/meter"
 	meter "github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi/authz/roles"
 	"github.com/creto-systems/creto/oversight"
@@ -62,4 +64,15 @@ func TestPagesExplainARestore(t *testing.T) {
 			t.Errorf("%s lacks %q:\n%s", c.page, c.want, &html)
 		}
 	}
+}
+
+func TestReservationsAreShownInTheirUnit(t *testing.T) {
+	f := ledgertest.NewWith(t, ledgertest.Options{Level: ledger.SupportedLevel, Kinds: metering.New().Kinds()})
+	f.WithView(f.Tenant, func(v ledger.View) {
+		for name, want := range map[string]string{"cost_usd": "20.00 USD", "pages": "20,000,000,000 pages"} {
+			if got := heldAmount(v, &metering.Lease{State: metering.LeaseOpen, Meter: name, Granted: 20e9}); got != want {
+				t.Errorf("got %q, want %q", got, want)
+			}
+		}
+	})
 }

@@ -9,6 +9,8 @@ import (
 	"github.com/creto-systems/creto/billing/lost"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/restorelog"
+	"github.com/creto-systems/creto/meter/limits"
+	"github.com/creto-systems/creto/meter/money"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
 	"github.com/creto-systems/creto/oversight/display"
@@ -44,13 +46,22 @@ func describeSummary(s *lost.Summary) (items []restorereview.Item) {
 	for _, u := range s.Unrecorded {
 		text := fmt.Sprintf("not recorded: %s (events: %d", u.What, u.Events)
 		for _, meter := range slices.Sorted(maps.Keys(u.Quantities)) {
-			text += fmt.Sprintf(", %s: %d", meter, u.Quantities[meter])
+			text += fmt.Sprintf(", %s: %s", meter, formatQuantity(meter, u.Quantities[meter]))
 		}
 		item := warning(text + "): " + u.Reason)
 		item.Advice = u.Fix
 		items = append(items, item)
 	}
 	return items
+}
+
+// formatQuantity returns a stored integer in the unit of the standard meter of that name, if there is one.
+func formatQuantity(meter string, stored uint64) string {
+	if currency, ok := money.Currency(meter); ok {
+		return money.Format(stored, currency)
+	}
+	standard, _ := limits.StandardMeters(meter) // it never fails
+	return standard.Format(stored)
 }
 
 // writeItems lists changes and notes for the review.
