@@ -15,6 +15,7 @@ import (
 	"github.com/creto-systems/creto/access/authn"
 	"github.com/creto-systems/creto/access/change"
 	"github.com/creto-systems/creto/access/change/request"
+	"github.com/creto-systems/creto/admin/changepreview"
 	"github.com/creto-systems/creto/admin/changereview"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/edge"
@@ -111,7 +112,22 @@ func (s *Service) check(state *approvalapi.State, body *request.Body, plan *chan
 	if n := len(plan.Events); n == 0 || n > request.MaxLargeEvents {
 		return status.Errorf(codes.InvalidArgument, "a change request has 1 to %d events, not %d", request.MaxLargeEvents, n)
 	}
-	return s.checkEvents(state, body, plan.Events)
+	if err := s.checkEvents(state, body, plan.Events); err != nil {
+		return err
+	}
+	return s.checkKillSwitch(state.View, body, plan.Events[0])
+}
+
+// checkKillSwitch refuses an admin's request that starts with a change of a kill switch which the
+// ledger would refuse while a restore awaits its review.
+func (s *Service) checkKillSwitch(v ledger.View, body *request.Body, first change.Event) error {
+	if _, pending := ledger.PendingReview(v); !pending || body.Proposed || first.Kind != oversightkind.Stop {
+		return nil
+	}
+	if why := changepreview.Obstacle(changepreview.Config{View: v, Kind: s.Kind, Admin: body.Sender, Now: s.Now()}, first); why != "" {
+		return status.Error(codes.FailedPrecondition, why)
+	}
+	return nil
 }
 
 func (s *Service) checkEvents(state *approvalapi.State, body *request.Body, events []change.Event) error {
