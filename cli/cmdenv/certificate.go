@@ -105,7 +105,8 @@ func hintOfHandshake(message string) string {
 	case strings.Contains(message, "tls: internal error"):
 		return "the node has no valid certificate; on its machine, run `creto cluster renew NODE_DIR --ca-dir CA`"
 	case strings.Contains(message, "certificate signed by unknown authority"):
-		return "the trust bundle (--ca) is for another cluster, or the CA was replaced; get the current bundle.pem from an admin"
+		return "the trust bundle (--ca) is for another cluster, or the CA was replaced; get the current bundle.pem from an admin; " +
+			"after a restore, run `creto setup FILE --export keys` again"
 	case strings.Contains(message, "tls: bad certificate"):
 		return "the node refused the client certificate (--cert); if the CA was replaced, run `creto cluster renew DIR --ca-dir NEW --replace-ca`"
 	case strings.Contains(message, "certificate has expired or is not yet valid"):

@@ -423,7 +423,8 @@ func (s *Settings) explainLogin(f *exit.Failure) {
 	case missing && l.source == nil && !s.DiscoveryOff() && s.Ready == nil:
 		f.Hints = append(f.Hints, "if your company runs Creto, sign in with `creto login URL`")
 	case f.Code == exit.Untrusted && s.From["trust"] == FromLogin:
-		f.Hints = append(f.Hints, "the trust file is that of your login; for another cluster's file, pass --trust FILE")
+		f.Hints = append(f.Hints, "the trust file is that of your login; after a restore, run `creto login` again, with the same --role, to get the new one",
+			"for another cluster's trust file, pass --trust FILE")
 	case denied && len(l.roles) > 0:
 		f.Hints = append(f.Hints, "you are connected with the role "+strings.Join(l.roles, " and ")+
 			"; if you have lost it, or to sign in without it, run `creto login`")

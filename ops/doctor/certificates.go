@@ -97,7 +97,7 @@ func (r *Report) CheckCaller(bundleFile, certFile string) []*x509.Certificate {
 	}
 	switch issuer := Issuer(chain[len(chain)-1], roots); {
 	case issuer == nil:
-		c.fail(fixBundle+", or "+fix, "your certificate %s is not from a CA in %s", certFile, bundleFile)
+		c.fail(fix+"; if only the bundle is out of date, "+fixBundle, "your certificate %s is not from a CA in %s", certFile, bundleFile)
 	case issuer.NotAfter.Before(r.Now):
 		r.check("ca", "certificate-expires", Node{}).failing().checkExpiry("the CA", issuer.NotAfter, caNotice, fixCA)
 	case isMonitor(cert) && !cert.NotBefore.After(r.Now):

@@ -12,7 +12,8 @@ import (
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
-const fixOwnBundle = "pass the cluster's current bundle.pem with `--ca`, and check `--addr`"
+const fixOwnBundle = "if your keys are from before a restore, run `creto setup FILE --export keys` again; " +
+	"otherwise pass the cluster's current bundle.pem with `--ca`, and check `--addr`"
 
 func fixMissedCA(n Node) string {
 	return fmt.Sprintf("run `creto cluster renew %s --ca-dir NEW --replace-ca` on its machine, where NEW is the cluster's current CA directory", cmp.Or(n.Dir, "NODE_DIR"))

@@ -72,6 +72,7 @@ func TestCAReplacement(t *testing.T) {
 		{"node missed retire", cluster(list{newRoot}, oldLeaf, false), "failure certificate c", "renew NODE_DIR --ca-dir NEW --replace-ca"},
 		{"node missed add", cluster(both, oldLeaf, false, trust(newRoot, both...)), "warning ca, failure certificate c", "--replace-ca"},
 		{"caller missed add", cluster(list{oldRoot}, newLeaf, true), "failure certificate c", "current bundle.pem"},
+		{"caller is from before a restore", cluster(list{oldRoot}, newLeaf, true), "failure certificate c", "--export keys` again; otherwise pass"},
 		{"during add", cluster(both, nil, true, trust(oldRoot, both...), trust(oldRoot, oldRoot)), "warning ca", "ca add"},
 		{"after add", cluster(both, nil, true, trust(oldRoot, both...)), "warning ca", "ca activate"},
 		{"after activate", cluster(both, nil, true, trust(newRoot, both...)), "warning ca", "ca retire"},

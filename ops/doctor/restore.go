@@ -61,7 +61,8 @@ func (r *Report) CheckRestore(s Restore) {
 		if check := r.check("restore", "restore", Node{}); s.Stop.GetSetBy() == "" {
 			check.warn("have a tenant admin confirm the console's Restore page", "a restore has stopped all agents since %s, and paused invoices, pruning and erasures", since)
 		} else {
-			check.warn("when they can resume, run `creto kill-switch clear --all`", "a kill switch has stopped all agents since %s", since)
+			check.warn("when they can resume, run `creto kill-switch clear --all`; after a restore, have a tenant admin confirm the console's Restore page first",
+				"a kill switch has stopped all agents since %s", since)
 		}
 	}
 	if s.Cutoff == 0 {

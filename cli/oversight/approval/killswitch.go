@@ -96,7 +96,8 @@ func newSwitchCmd(env *cmdenv.Env, verb, short string) *cobra.Command {
 	return c
 }
 
-const hintTenantSwitch = "the tenant-wide kill switch still stops this agent; a tenant admin can run `creto kill-switch clear --all`"
+const hintTenantSwitch = "the tenant-wide kill switch still stops this agent; a tenant admin can run `creto kill-switch clear --all`, " +
+	"or confirm the console's Restore page after a restore"
 
 // tenantSwitchSet reports whether the tenant-wide switch is set. It only selects a hint, so a failed
 // read counts as false.
