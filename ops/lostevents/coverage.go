@@ -7,6 +7,8 @@ import (
 	"github.com/creto-systems/creto/oversight/restorereview"
 )
 
+const outageNotice = `A change that was reported with the warning "no backup yet", as in an outage of the bucket, can be missing.`
+
 // Coverage says which sources of later events a restore has read, and how far they go.
 type Coverage struct {
 	Backups, Archive bool
@@ -30,7 +32,8 @@ func (c Coverage) String() string {
 	if c.HasGaps {
 		gaps = ", except for what the warnings name"
 	}
-	return fmt.Sprintf("The restore read %s through %s%s. Anything later is unchecked.", sources, c.Through.UTC().Format(restorereview.TimeLayout), gaps)
+	return fmt.Sprintf("The restore read %s through %s%s. Anything later is unchecked. %s",
+		sources, c.Through.UTC().Format(restorereview.TimeLayout), gaps, outageNotice)
 }
 
 // coverage returns what is known of every tenant before its archive is read.

@@ -27,6 +27,7 @@ func TestRestoreSaysWhatItHasRead(t *testing.T) {
 		{Config{}, "no later backups and no archive, so everything after " + cutoff + " is unchecked", false},
 		{Config{Archive: archive + "/missing", Trusts: trusts}, "no later backups and no archive", false},
 		{Config{ReadBackups: true}, "the backups, but no archive, through " + cutoff + ". Anything later is unchecked.", true},
+		{Config{ReadBackups: true}, `"no backup yet", as in an outage of the bucket, can be missing`, true},
 		{Config{Archive: archive, Trusts: trusts}, "the archive, but no later backups, through " + later + ". Anything later is unchecked.", true},
 		{Config{ReadBackups: true, Archive: archive, Trusts: trusts, Problems: []string{"a gap"}}, later + ", except for what the warnings name", true},
 	} {
