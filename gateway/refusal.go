@@ -81,7 +81,9 @@ func (g *Gateway) explain(ctx context.Context, x *exchange, t target, asked *kin
 		}
 		return g.exhausted(why.Meter, r.Time, x.caller, tokens, t.FitOutput)
 	case why.Cause == refusal.KillSwitch:
-		return permanent(http.StatusForbidden, "kill_switch", "The ledger refused the call: %s.", why.Text())
+		// A refusal does not say whether a restore has set the switch.
+		return permanent(http.StatusForbidden, "kill_switch",
+			"The ledger refused the call: %s. After a restore, a tenant admin confirms the console's Restore page instead.", why.Text())
 	case why.Policy != nil && slices.Contains(why.Policy.Policies, authz.RuleHostedTools):
 		return errHostedInRun(asked.HostedTools)
 	case why.Cause == refusal.Policy:
