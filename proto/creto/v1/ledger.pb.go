@@ -660,7 +660,7 @@ type GetTrustResponse struct {
 	LogKeyHandovers [][]byte     `protobuf:"bytes,4,rep,name=log_key_handovers,json=logKeyHandovers,proto3" json:"log_key_handovers,omitempty"`
 	Suites          *SuitePolicy `protobuf:"bytes,5,opt,name=suites,proto3" json:"suites,omitempty"`
 	// The admins' signed restores and recoveries, which a client verifies against the ledger ID.
-	// Empty if there was none.
+	// Without one, it has only the changes of admins.
 	RestoreProof  []byte `protobuf:"bytes,6,opt,name=restore_proof,json=restoreProof,proto3" json:"restore_proof,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
