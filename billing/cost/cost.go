@@ -423,7 +423,9 @@ func (w *window) addLeaves(ctx context.Context, d *invoice.Draft) error {
 
 // reads returns a function that reports whether add needs a leaf's payload.
 func (w *window) reads(d *invoice.Draft) func(*verify.Leaf) bool {
-	return func(leaf *verify.Leaf) bool { return d.Reads(leaf) || w.q.Spenders[leaf.Kind] != nil || isRecordedUsage(leaf) }
+	return func(leaf *verify.Leaf) bool {
+		return d.Reads(leaf) || w.q.Spenders[leaf.Kind] != nil || isRecordedUsage(leaf)
+	}
 }
 
 func (w *window) add(d *invoice.Draft, leaf *verify.Leaf, payload []byte) error {

@@ -107,7 +107,10 @@ func (w *window) useLabel(d *invoice.Draft, leaf *verify.Leaf, payload []byte) (
 		}
 		index = b.Call
 	} else if isRecordedUsage(leaf) {
-		deployment = recordedDeployment(payload)
+		var began int64
+		if began, deployment = recordedCall(payload); began != 0 && dateOf(began) < dateOf(leaf.Time) {
+			callDay = dateOf(began)
+		}
 	}
 	account := w.accountAt(origin, index)
 	label := append([]byte(labelStart), account[:]...)
@@ -121,26 +124,27 @@ func isRecordedUsage(leaf *verify.Leaf) bool {
 	return isRecorded && leaf.Kind == kind.Usage
 }
 
-// recordedDeployment returns the deployment of a model call that a restore has recorded as usage. It
-// returns "" for other usage, and if the call names its provider.
-func recordedDeployment(payload []byte) (deployment string) {
+// recordedCall returns the time of a model call that a restore has recorded as usage, or 0 for other
+// usage. It also returns the deployment, unless the call names its provider.
+func recordedCall(payload []byte) (ns int64, deployment string) {
 	ev, err := nhi.DecodeEvent(payload)
 	if err != nil {
-		return ""
+		return 0, ""
 	}
 	b, err := kind.DecodeUsageBody(ev.Body)
 	if err != nil {
-		return ""
+		return 0, ""
 	}
-	for _, d := range b.Dims {
-		switch d.Name {
-		case kind.DimProvider:
-			return ""
-		case kind.DimDeployment:
-			deployment = d.Value
-		}
+	find := func(name string) int {
+		return slices.IndexFunc(b.Dims, func(d kind.Dim) bool { return d.Name == name })
 	}
-	return deployment
+	switch i := find(kind.DimDeployment); {
+	case i < 0:
+		return 0, ""
+	case find(kind.DimProvider) < 0:
+		deployment = b.Dims[i].Value
+	}
+	return ev.ClientTime, deployment
 }
 
 // reservation returns when and on which deployment a settled call was reserved.

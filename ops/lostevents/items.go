@@ -9,12 +9,15 @@ import (
 	"github.com/creto-systems/creto/billing/lost"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/restorelog"
+	"github.com/creto-systems/creto/meter/catalog"
 	"github.com/creto-systems/creto/meter/limits"
 	"github.com/creto-systems/creto/meter/money"
+	"github.com/creto-systems/creto/meter/versions"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
 	"github.com/creto-systems/creto/oversight/display"
 	"github.com/creto-systems/creto/oversight/restorereview"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
 const (
@@ -27,7 +30,7 @@ func warning(text string) restorereview.Item {
 }
 
 // describeSummary returns notes about what was recorded again, and warnings about what was not.
-func describeSummary(s *lost.Summary) (items []restorereview.Item) {
+func describeSummary(v ledger.View, s *lost.Summary) (items []restorereview.Item) {
 	note := func(format string, args ...any) {
 		items = append(items, restorereview.Item{Class: restorereview.Note, Text: fmt.Sprintf(format, args...)})
 	}
@@ -51,7 +54,7 @@ func describeSummary(s *lost.Summary) (items []restorereview.Item) {
 	for _, u := range s.Unrecorded {
 		text := fmt.Sprintf("not recorded: %s (events: %d", u.What, u.Events)
 		for _, meter := range slices.Sorted(maps.Keys(u.Quantities)) {
-			text += fmt.Sprintf(", %s: %s", meter, formatQuantity(meter, u.Quantities[meter]))
+			text += fmt.Sprintf(", %s: %s", meter, formatQuantity(v, meter, u.Quantities[meter]))
 		}
 		item := warning(text + "): " + u.Reason)
 		item.Advice = u.Fix
@@ -60,13 +63,17 @@ func describeSummary(s *lost.Summary) (items []restorereview.Item) {
 	return items
 }
 
-// formatQuantity returns a stored integer in the unit of the standard meter of that name, if there is one.
-func formatQuantity(meter string, stored uint64) string {
+// formatQuantity returns a stored integer in the unit of its meter.
+func formatQuantity(v ledger.View, meter string, stored uint64) string {
 	if currency, ok := money.Currency(meter); ok {
 		return money.Format(stored, currency)
 	}
-	standard, _ := limits.StandardMeters(meter) // it never fails
-	return standard.Format(stored)
+	return unitOf(v, meter).Format(stored)
+}
+
+func unitOf(v ledger.View, meter string) limits.Meter {
+	d, _ := catalog.Lookup(v, meter, versions.Latest)
+	return limits.Meter{Name: meter, Definition: &cretov1.Meter{Unit: d.Unit, Scale: uint32(d.Scale), Standard: d.Standard}}
 }
 
 // writeItems lists changes and notes for the review.

@@ -5,14 +5,10 @@ import (
 
 	"github.com/creto-systems/creto/internal/numeral"
 	"github.com/creto-systems/creto/meter"
-	"github.com/creto-systems/creto/meter/catalog"
 	"github.com/creto-systems/creto/meter/kind"
-	"github.com/creto-systems/creto/meter/limits"
 	"github.com/creto-systems/creto/meter/money"
-	"github.com/creto-systems/creto/meter/versions"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
-	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
 // quotaRule lists a budget or quota unless it only raises or removes the one in the backup.
@@ -22,8 +18,7 @@ func quotaRule(e *event) rule {
 		return say("Changed a quota of {account:account}", "repeat it with creto quota set")
 	}
 	period := b.Period.Span(b.Last)
-	d, _ := catalog.Lookup(e.changes.view, b.Meter, versions.Latest)
-	amount := limits.Meter{Name: b.Meter, Definition: &cretov1.Meter{Unit: d.Unit, Scale: uint32(d.Scale)}}.Spell
+	amount := unitOf(e.changes.view, b.Meter).Spell
 	noun, command := "{meter} quota", fmt.Sprintf("creto quota set {account} {meter} %s --period %s", amount(b.Limit), period)
 	remove := "remove it in the file of creto apply"
 	if currency, ok := money.Currency(b.Meter); ok {

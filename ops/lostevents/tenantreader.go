@@ -200,7 +200,7 @@ func (r *tenantReader) coverage() Coverage {
 // notes returns what was recorded again, and the warnings.
 func (r *tenantReader) notes() (items []restorereview.Item) {
 	for i := range r.summaries {
-		items = append(items, describeSummary(&r.summaries[i])...)
+		items = append(items, describeSummary(r.view, &r.summaries[i])...)
 	}
 	for _, problem := range slices.Concat(r.main.problems, r.changes.omitted()) {
 		items = append(items, warning(problem))
