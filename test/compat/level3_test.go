@@ -1,6 +1,7 @@
 package compat
 
 import (
+	"regexp"
 	"strings"
 	"time"
 )
@@ -49,9 +50,10 @@ func (u *user) closeMarch() {
 	}
 	u.run("invoice verify downloaded/US-000001.json")
 	u.Clock.Advance(30 * 24 * time.Hour)
-	u.run("invoice run --period 2024-03 --customer Globex --book list --series US --issue --out march")
+	issued := u.run("invoice run --period 2024-03 --customer Globex --book list --series US --issue --out march")
+	file := regexp.MustCompile(`march/US-(000002|\w+-000001)\.json`).FindString(issued) // a restore starts a new series
 	// The spooled and the new call cost 0.04 each, the resolved one 0.07, and three messages 0.03.
-	u.expect("invoice verify march/US-000002.json", "total", "0.18")
+	u.expect("invoice verify "+file, "total", "0.18")
 	// February adds a call at 0.04, a message at 0.01 and a sandbox at 0.000255028.
 	u.expect("budget get bot", "spent", "0.230255028")
 	u.expect("budget get bot", "held", "0.00")
