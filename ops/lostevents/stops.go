@@ -108,7 +108,7 @@ func (c *change) setRoleSteps(e *event) {
 		return
 	}
 	set := func(s roles.Set) *restorereview.Step {
-		return stepOf(ledger.KindRoleSet, ledger.RoleSetBody{ID: id, Roles: s.Roles()})
+		return stepOf(ledger.KindRoleSet, ledger.RoleSetBody{ID: id, Roles: append([]roles.Role{}, s.Roles()...)}) // nil is invalid
 	}
 	c.Repeat = set(after)
 	switch kept := before & after; kept {
