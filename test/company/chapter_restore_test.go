@@ -112,7 +112,7 @@ func everyHostIsLost(t *testing.T, c *company) {
 	o.cheapenRecoveryFile(t)
 	c.startHosts(t, hosts...)
 	wantText(t, o.creto(t, "setup", "creto.yaml", "--yes"),
-		"research:cost_usd/month: 1000.00 USD", "set the supervision of research: enforce", "remove the tenant-admin role of contractor", "Wrote the backup",
+		"research:cost_usd/month: 1000.00 USD", "set the supervision of research: enforce", "Wrote the backup",
 		"a tenant admin has confirmed "+c.console("/restore"))
 	o.cheapenRecoveryFile(t)
 	o.exportKeys(t)
@@ -131,10 +131,13 @@ func everyHostIsLost(t *testing.T, c *company) {
 	if r := c.modelsAt(hosts[0], ada.token).claude(t, "Hello."); r.status == http.StatusOK {
 		t.Fatalf("want the agents stopped, got %s", r)
 	}
+	if contractor := o.authority.creto(t, "identity", "show", "contractor"); strings.Contains(contractor, "tenant-admin") {
+		t.Fatalf("want the role removed before the review:\n%s", contractor)
+	}
 	wantText(t, o.authority.try(t, "doctor", "--tenant-only").stdout, "a restore has stopped all agents")
 	wantText(t, o.authority.try(t, "kill-switch", "clear", "--all").stderr, "Restore page")
 	review := c.reviewRestore(t, nil)
-	wantText(t, review, "Suspended "+address(leaver.name), "In force", "Usage events: 3")
+	wantText(t, review, "Suspended "+address(leaver.name), "In force", "Usage events: 3", "contractor")
 	if strings.Contains(review, "read token") {
 		t.Fatalf("want none of setup's own tokens in:\n%s", review)
 	}

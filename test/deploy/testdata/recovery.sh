@@ -54,13 +54,15 @@ for host in "${HOSTS[@]}"; do lose "$host"; done
 connect_backups
 cp stored.recovery creto.recovery
 runbook_restore &>run.txt || { cat run.txt; exit 1; }
-grep -F 'remove the tenant-admin role of contractor' run.txt
 grep -F 'set the supervision of engineering: enforce' run.txt
 grep -F 'Recorded again. Usage events' run.txt
 grep -E 'when a tenant admin has confirmed https://.*/restore$' run.txt
 rm -rf keys
 creto setup creto.yaml --export keys
 export CRETO_CONFIG="$PWD/keys/authority/config.yaml" CRETO_AS="$PWD/keys/authority/authority.key"
+creto identity show platform-lead | grep -F tenant-admin
+creto identity show contractor >run.txt
+grep -F tenant-admin run.txt && exit 1
 creto budget get engineering | grep -E "1,?000"
 creto event submit --kind restore.review --body "{\"1\": $(creto event list --kind system.tenant.restored -q | tail -n 1)}"
 creto kill-switch clear --all
