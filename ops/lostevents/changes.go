@@ -20,6 +20,7 @@ import (
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
 	"github.com/creto-systems/creto/oversight/display"
+	oversight "github.com/creto-systems/creto/oversight/kind"
 	"github.com/creto-systems/creto/oversight/restorereview"
 )
 
@@ -37,7 +38,7 @@ type change struct {
 	stop    *restorereview.Step // what the restore records at once, or nil
 	lift    *restorereview.Step // undoes stop, or nil
 
-	identity nhi.ID // that stop suspends
+	identity nhi.ID // that stop concerns
 	isNewer  bool   // the backup lacks that identity
 }
 
@@ -118,8 +119,8 @@ func (c *changes) describe(e *segment.Event) (*change, error) {
 	if known {
 		found.Advice, _ = c.render(r.repeat, body)
 		found.setSteps(ev)
-	} else if !r.lifts && changesStatus(kind) {
-		found.setStatusSteps(ev)
+	} else if !r.lifts && (changesStatus(kind) || kind == oversight.Stop) {
+		found.setSteps(ev)
 		found.isNewer = true
 	}
 	switch { // the same step or advice is listed once

@@ -26,6 +26,7 @@ import (
 	"github.com/creto-systems/creto/nhi/canon"
 	"github.com/creto-systems/creto/nhi/registry"
 	"github.com/creto-systems/creto/ops/archive"
+	"github.com/creto-systems/creto/oversight"
 	"github.com/creto-systems/creto/oversight/restorereview"
 )
 
@@ -50,7 +51,7 @@ func newWorld(t *testing.T) *world { return newWorldAt(t, level.Archive) }
 func newWorldAt(t *testing.T, active uint32) *world {
 	w := &world{t: t, dir: t.TempDir()}
 	m := meter.New()
-	w.Fixture = ledgertest.NewWith(t, ledgertest.Options{Kinds: slices.Concat(m.Kinds(), catalog.New().Kinds(), signin.Kinds(m), lost.Kinds(), restorereview.Kinds()), Level: active})
+	w.Fixture = ledgertest.NewWith(t, ledgertest.Options{Kinds: slices.Concat(m.Kinds(), catalog.New().Kinds(), oversight.New(oversight.Config{}).Kinds(), signin.Kinds(m), lost.Kinds(), restorereview.Kinds()), Level: active})
 	w.ada, w.bo, w.cy = w.Register("ada", registry.Human), w.Register("bo", registry.Human), w.Register("cy", registry.Human)
 	return w
 }

@@ -20,7 +20,7 @@ func (r *tenantReader) repeatStops(changes []change) error {
 			continue
 		}
 		if c.isNewer {
-			exists, err := r.recordPerson(c.identity)
+			exists, err := r.recordSignIn(c.identity)
 			if err != nil {
 				return err
 			}
@@ -45,29 +45,56 @@ func (r *tenantReader) record(e restorelog.Event) (accepted bool, _ error) {
 	return err == nil && isAccepted(&results[0]), err
 }
 
-// recordPerson creates a person again who first signed in after the backup, so that they can be stopped.
-// Their next sign-in would otherwise create a new identity.
-func (r *tenantReader) recordPerson(human nhi.ID) (exists bool, _ error) {
-	rules := signin.Rules(r.view)
+// recordSignIn creates a person or a personal agent again that is newer than the backup, so that it can
+// be stopped. The person's next sign-in would otherwise create a new one.
+func (r *tenantReader) recordSignIn(id nhi.ID) (exists bool, _ error) {
+	if _, err := registry.ResolveIdentity(ledger.RegistryView(r.view), id, r.view.NextIndex()); err == nil || r.signIns[id] {
+		return true, nil
+	}
 	for _, l := range r.later {
 		v, err := l.snap.View(l.tenant)
 		if err != nil {
 			return false, err
 		}
-		who, err := registry.ResolveIdentity(ledger.RegistryView(v), human, v.NextIndex())
-		entry := people.Get(v, human)
-		if err != nil || entry.Subject == (nhi.Digest{}) {
+		who, err := registry.ResolveIdentity(ledger.RegistryView(v), id, v.NextIndex())
+		if err != nil {
 			continue
 		}
-		b := access.PersonBody{Human: human, Subject: entry.Subject, Rule: signin.GetPerson(v, human).Rule, Groups: entry.ClaimedGroups}
-		if rules.Find(b.Rule) == nil && len(rules.Rules) > 0 {
-			b.Rule = rules.Rules[0].Group // the ledger needs one, and a sign-in replaces it
+		stored, err := l.snap.Events(l.tenant.Slot)(who.Registered)
+		if err != nil {
+			continue
 		}
-		e := restorelog.Event{Event: nhi.Event{Kind: access.Person, Body: canon.MustMarshal(&b)}}
-		if first, err := l.snap.Events(l.tenant.Slot)(who.Registered); err == nil && first.Leaf.Kind == access.Person {
-			e.Addenda = l.addendaOf(&segment.Event{Leaf: first.Leaf}) // their name
+		first := &segment.Event{Leaf: stored.Leaf, Payload: stored.Payload}
+		var body access.Body = r.personOf(v, id)
+		if first.Leaf.Kind == access.Agent {
+			agent := new(access.AgentBody)
+			if encoded, err := bodyOf(first); err != nil || canon.Unmarshal(encoded, agent) != nil {
+				continue
+			}
+			if exists, err := r.recordSignIn(agent.Human); !exists {
+				return false, err
+			}
+			body = agent
 		}
-		return r.record(e)
+		if body.Check() != nil { // no sign-in leads to it
+			continue
+		}
+		e := restorelog.Event{Event: nhi.Event{Kind: body.Kind(), Body: canon.MustMarshal(body)}}
+		if first.Leaf.Kind == body.Kind() {
+			e.Addenda = l.addendaOf(first) // its name
+		}
+		r.signIns[id], err = r.record(e)
+		return r.signIns[id], err
 	}
 	return false, nil
+}
+
+// personOf returns the sign-in of a person in a later state.
+func (r *tenantReader) personOf(later ledger.View, human nhi.ID) *access.PersonBody {
+	entry, rules := people.Get(later, human), signin.Rules(r.view)
+	b := &access.PersonBody{Human: human, Subject: entry.Subject, Rule: signin.GetPerson(later, human).Rule, Groups: entry.ClaimedGroups}
+	if rules.Find(b.Rule) == nil && len(rules.Rules) > 0 {
+		b.Rule = rules.Rules[0].Group // the ledger needs one, and a sign-in replaces it
+	}
+	return b
 }

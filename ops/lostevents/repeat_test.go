@@ -7,6 +7,7 @@ import (
 
 	access "github.com/creto-systems/creto/access/kind"
 	"github.com/creto-systems/creto/access/people"
+	"github.com/creto-systems/creto/access/signin"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/ledgertest"
 	"github.com/creto-systems/creto/ledger/level"
@@ -15,6 +16,8 @@ import (
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"
 	"github.com/creto-systems/creto/nhi/registry"
+	"github.com/creto-systems/creto/oversight"
+	oversightkind "github.com/creto-systems/creto/oversight/kind"
 	"github.com/creto-systems/creto/oversight/restorereview"
 )
 
@@ -75,17 +78,37 @@ func TestRemovedRolesStayRemoved(t *testing.T) {
 	want("if it is undone", roles.Member, roles.TenantAdmin)
 }
 
-func TestNewerPersonWhoWasRevokedCannotSignIn(t *testing.T) {
-	w := newWorldAt(t, level.RestoreReviews)
+// newPerson returns a world in which a person first signs in after a backup.
+func newPerson(t *testing.T) (w *world, backup []byte, person *access.PersonBody) {
+	w = newWorldAt(t, level.RestoreReviews)
 	team, budget := ledgertest.ID("team"), access.Budget{Group: "staff", Meter: "cost_usd", Period: meter.Total, Limit: 10}
 	w.administer(meter.Account, meter.AccountBody{ID: team, Type: "team"})
 	w.administer(meter.Set, budget.Quota(team))
 	w.administer(access.Rules, &access.RulesBody{
 		Budgets: []access.Budget{budget}, Rules: []access.Rule{{Group: "staff", Account: team, Actions: []string{"usage"}, Roles: []roles.Role{roles.Member}}},
 	})
-	backup := w.Backup()
-	person := &access.PersonBody{Human: ledgertest.ID("newer"), Subject: nhi.Digest{1}, Rule: "staff"}
+	backup = w.Backup()
+	person = &access.PersonBody{Human: ledgertest.ID("newer"), Subject: nhi.Digest{1}, Rule: "staff"}
 	w.Accepted(w.Submit(w.Event(w.Node, access.Person, person))...)
+	return w, backup, person
+}
+
+func TestNewerPersonalAgentStaysStopped(t *testing.T) {
+	w, backup, person := newPerson(t)
+	agent := &access.AgentBody{Human: person.Human, Agent: ledgertest.ID("agent"), Account: ledgertest.ID("account")}
+	w.Accepted(w.Submit(w.Event(w.Node, access.Agent, agent))...)
+	w.administer(oversightkind.Stop, &oversightkind.StopBody{Agent: agent.Agent})
+
+	item := w.restore(backup, Config{Later: w.snapshot()}).Items[0]
+	w.WithView(w.Tenant, func(v ledger.View) {
+		if !item.InForce || signin.GetPerson(v, person.Human).Agent != agent.Agent || oversight.StopOf(v, agent.Agent) == nil {
+			t.Errorf("got %+v, want the person's agent with its kill switch", item)
+		}
+	})
+}
+
+func TestNewerPersonWhoWasRevokedCannotSignIn(t *testing.T) {
+	w, backup, person := newPerson(t)
 	w.administer(registry.KindRevoke, &registry.StatusBody{ID: person.Human, Reason: "left"})
 
 	item := w.restore(backup, Config{Later: w.snapshot()}).Items[0]

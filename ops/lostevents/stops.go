@@ -56,7 +56,7 @@ func (c *change) setSteps(e *event) {
 			return
 		}
 		if c.Repeat = stepOf(kind, oversight.StopBody{Agent: b.Agent, Resume: b.Resume}); !b.Resume && !b.Agent.IsZero() {
-			c.stop, c.lift = c.Repeat, stepOf(kind, oversight.StopBody{Agent: b.Agent, Resume: true})
+			c.identity, c.stop, c.lift = b.Agent, c.Repeat, stepOf(kind, oversight.StopBody{Agent: b.Agent, Resume: true})
 		}
 	case ledger.KindRoleSet:
 		c.setRoleSteps(e)

@@ -23,6 +23,7 @@ type tenantReader struct {
 	later    []*laterLog
 	changes  *changes
 	recorder *lost.Recorder
+	signIns  map[nhi.ID]bool // the newer identities that were recorded again
 
 	// listed has the commit times of the events so far. Two branches share their first ones.
 	listed      map[int64]bool
@@ -34,7 +35,7 @@ type tenantReader struct {
 
 func newTenantReader(c *Config, view ledger.View, h history) *tenantReader {
 	return &tenantReader{
-		cfg: c, view: view, start: h, main: h, listed: make(map[int64]bool),
+		cfg: c, view: view, start: h, main: h, listed: make(map[int64]bool), signIns: make(map[nhi.ID]bool),
 		changes: newChanges(view, h.cutoff, c.Setup), recorder: lost.NewRecorder(c.Log, view),
 	}
 }
