@@ -158,6 +158,22 @@ func TestSecondRestoreWithALostSender(t *testing.T) {
 	}
 }
 
+func TestSecondRestoreFindsWhatALostSenderHasReplayed(t *testing.T) {
+	d := newDisaster(t)
+	backup := d.backup()
+	d.send(d.event(d.Register("newer", registry.Service), "one", d.acme, 9))
+	d.upload()
+	missed := d.survived[0]
+	d.survived[0] = nil
+	d.restore(backup)
+	again := d.Register("created again", registry.Service)
+	d.send(d.event(again, "one", d.acme, 9), d.event(again, "two", d.acme, 9))
+	d.upload()
+	d.survived[0] = missed
+	wantAllRecorded(t, d.restore(backup))
+	d.bill(d.acme, january, "72.00")
+}
+
 func TestRecordedPricesAreNamed(t *testing.T) {
 	d := newDisaster(t)
 	backup := d.backup()

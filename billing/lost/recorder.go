@@ -40,6 +40,8 @@ type Recorder struct {
 	intents map[nhi.Digest]source // of all branches
 	jobs    map[requestID]int64   // the commit time of the reservation whose settlements count
 
+	replayable map[nhi.Digest][]*replayable // of all branches
+
 	branch *branch // nil before a branch's first event
 	number int     // of the branch
 }
@@ -93,7 +95,7 @@ type pendingEvent struct {
 // open until the last call of Finish.
 func NewRecorder(w *restorelog.Writer, restored ledger.View) *Recorder {
 	return &Recorder{
-		log: w, restored: restored,
+		log: w, restored: restored, replayable: make(map[nhi.Digest][]*replayable),
 		indexes: make(map[requestID]uint64), intents: make(map[nhi.Digest]source), jobs: make(map[requestID]int64),
 	}
 }

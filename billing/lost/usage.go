@@ -54,6 +54,11 @@ func (r *Recorder) addUsage(x *entry) (err error) {
 	if err != nil {
 		return err
 	}
+	keys := r.replayKeys(x, who.account)
+	if r.matchReplay(x, keys) {
+		return nil
+	}
+	defer r.noteReplayable(x, keys)
 	what := "usage of account " + who.account.String()
 	if !customer.IsZero() {
 		what = "usage of customer " + customer.String()
