@@ -107,7 +107,7 @@ func TestClientsAcceptASignedRestore(t *testing.T) {
 		}
 	}
 
-	// Whoever has seen the rotation needs the new trust file, because the old key has signed the restore.
+	// A client that has seen the rotation needs the new trust file, because the old key has signed the restore.
 	must("ledger", "trust", "--out", "trust.txt")
 	copyFolder(t, "after rotation", "seen")
 	asMonitorDir(t, "seen")

@@ -332,7 +332,7 @@ func (j *journal) left() (requests map[uint64]*signed, order []uint64, leases ma
 	return requests, order, leases, nil
 }
 
-// recover finishes what a crash has left: requests are sent again, which tells what became of them, and each lease is closed.
+// recover finishes what a crash has left: requests are sent again, which returns their outcomes, and each lease is closed.
 func (e *Enforcer) recover(ctx context.Context) error {
 	if e.journal == nil {
 		e.recovered = true
