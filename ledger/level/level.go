@@ -237,4 +237,10 @@ const (
 	Releases       = V9 // a tenant admin's passkey can release a reservation
 	RestoreSeries  = V9 // a restore starts new series of invoice numbers and a new range of lease IDs
 	RestoreReviews = V9 // a restore records what it has lost, and holds each tenant until an admin has reviewed it
+
+	PushRefs        = V9 // a push from a laptop is judged by the refs that it moves
+	Upstreams       = V9 // the ledger describes each provider and MCP server, and nodes serve only those
+	ToolDefinitions = V9 // an MCP approval or grant covers one address and one definition of a tool
+	Unobserved      = V9 // the control record counts what was not observed, and escapes are mailed
+	LostFiles       = V9 // a tool call is classified by the directories that it clears and the inputs that it empties
 )
