@@ -4,10 +4,14 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"path"
 	"slices"
 	"strings"
 
 	"golang.org/x/text/unicode/norm"
+
+	"github.com/creto-systems/creto/oversight/display"
+	"github.com/creto-systems/creto/oversight/toolinput"
 )
 
 // Match reports whether each word of a search starts a word of a text, in any case.
@@ -71,4 +75,27 @@ func appendValues(text []byte, value any) []byte {
 		text = fmt.Appendln(text, value)
 	}
 	return text
+}
+
+// namesFile reports whether a call names a file, as it is written or relative to the call's directory.
+// values are those of its arguments.
+func namesFile(search string, a display.Request, values string, directory func() string) bool {
+	if contains(search, values) {
+		return true
+	}
+	if !strings.Contains(search, "/") { // a single name is the same in every directory
+		return false
+	}
+	paths := toolinput.NamedPaths(strings.TrimPrefix(a.Operation, "tool."), a.Parameters)
+	if len(paths) == 0 {
+		return false
+	}
+	dir := directory()
+	for i, p := range paths {
+		if !path.IsAbs(p) && !strings.HasPrefix(p, "~") {
+			p = path.Join(dir, p)
+		}
+		paths[i] = path.Clean(p)
+	}
+	return contains(strings.TrimPrefix(search, "./"), values+strings.Join(paths, "\n"))
 }

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/oversight/display"
 )
 
 func TestMatch(t *testing.T) {
@@ -57,6 +58,28 @@ func TestSelectRefusesTheZeroID(t *testing.T) {
 	for _, names := range [][3]string{{"x"}, {1: "x"}, {2: "x"}} {
 		if err := new(Search).Select(t.Context(), names[0], names[1], names[2], zero, zero); err == nil {
 			t.Errorf("%q: got no error, so the filter would be dropped", names)
+		}
+	}
+}
+
+func TestFileIsFoundFromAnyDirectory(t *testing.T) {
+	for _, c := range []struct {
+		tool, arguments, dir string
+		want                 bool
+	}{
+		{"Read", `{"file_path": "/app/payments/config.yaml"}`, "/app", true},
+		{"Bash", `{"command": "cat config.yaml"}`, "/app/payments", true},
+		{"Bash", `{"command": "cd payments && sed -i s/a/b/ ./config.yaml"}`, "/app", true},
+		{"Bash", `{"command": "echo a > ../config.yaml"}`, "/app/payments/src", true},
+		{"Bash", `{"command": "git -C payments checkout config.yaml"}`, "/app", true},
+		{"Edit", `{"file_path": "config.yaml"}`, "/app/payments", true},
+		{"apply_patch", `{"command": "*** Update File: config.yaml\n"}`, "/app/payments", true},
+		{"Bash", `{"command": "(cd payments; ls); cat config.yaml"}`, "/app", false},
+		{"Bash", `{"command": "cat config.yaml"}`, "/app/shop", false},
+	} {
+		a := display.Request{Operation: "tool." + c.tool, Parameters: []byte(c.arguments)}
+		if got := namesFile("payments/config.yaml", a, Values(a.Parameters), func() string { return c.dir }); got != c.want {
+			t.Errorf("%s in %s: got %t, want %t", c.arguments, c.dir, got, c.want)
 		}
 	}
 }

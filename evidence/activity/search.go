@@ -274,7 +274,7 @@ func (s *search) examine(e *ledger.StoredEvent) error {
 		return nil
 	}
 	s.res.Searched++
-	if !s.matches(action) {
+	if !s.matches(action, func() string { return s.originOf(e).Directory }) {
 		return nil
 	}
 	from := s.originOf(e)
@@ -342,13 +342,14 @@ func (s *search) originOf(e *ledger.StoredEvent) origin.Origin {
 	return origin.Decode(s.state.Addendum(e.Index, body.Memory))
 }
 
-func (s *search) matches(a display.Request) bool {
+// matches applies the filters on text. directory returns where the call started.
+func (s *search) matches(a display.Request, directory func() string) bool {
 	words, path := s.req.GetText(), s.req.GetPath()
 	if words+path == "" {
 		return true
 	}
 	values := Values(a.Parameters)
-	return (path == "" || contains(path, values)) && (words == "" || Match(words, a.Operation+"\n"+a.Resource+"\n"+values))
+	return (path == "" || namesFile(path, a, values, directory)) && (words == "" || Match(words, a.Operation+"\n"+a.Resource+"\n"+values))
 }
 
 func (s *search) describe(e *ledger.StoredEvent, action display.Request, from origin.Origin, outcome string) *cretov1.ToolCall {

@@ -118,10 +118,11 @@ func (h *Hook) authorize(ctx context.Context, calls runningCalls, e *event, out 
 		client.reportEarlier(ctx, checker, calls, e)
 	}
 	from, place := h.locate(ctx, e)
+	links := h.links(e, from)
 	call := toolcheck.Call{
 		Operation: toolcheck.Operation("tool.", e.Tool), Arguments: e.arguments(),
 		ID: e.CallID, Conversation: client.conversation(h, e), Wait: h.Wait,
-		References: from.References(), Place: place,
+		References: append(from.References(), links...), Place: place + strings.Join(links, ""),
 		Announce: h.watched(e), CanPrompt: h.canPrompt(e), ConfirmEdits: true,
 	}
 	if h.Stderr != nil {

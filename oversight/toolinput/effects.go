@@ -53,6 +53,9 @@ func (s *scan) call(words []string, input string) {
 		if s.extended {
 			s.damage(words[0], args, input)
 		}
+		if s.losesFiles {
+			s.lostFiles(program, args)
+		}
 	}
 	s.note(otherTask, s.packages && mayRunOtherPackage(program, args))
 	s.code(program, args, input)

@@ -99,6 +99,14 @@ func TestPackageOfAnotherNameNeedsLevel9(t *testing.T) {
 	}
 }
 
+func TestLostFilesNeedLevel9(t *testing.T) {
+	for _, command := range []string{"pytest --basetemp ~/notes", "sort a > a", "sed -n -i s/a/b/ a"} {
+		if old, current := bashAt(level.V8, command).scan.effects, bashAt(level.V9, command).scan.effects; len(old) > 0 || len(current) != 1 {
+			t.Errorf("%s: got %q at level 8 and %q at level 9, want none and one", command, old, current)
+		}
+	}
+}
+
 // Level 8 keeps every risk that level 7 finds, and understands only one more command.
 func FuzzLevel8(f *testing.F) {
 	for _, command := range level8Commands {

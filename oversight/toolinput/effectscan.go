@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"mvdan.cc/sh/v3/syntax"
+
+	"github.com/creto-systems/creto/oversight/origin"
 )
 
 const (
@@ -26,19 +28,22 @@ type scan struct {
 	dir           string            // relative to where the call starts, unless its origin has a directory
 	project       string            // absolute, or empty if it is unknown
 	work, depth   int
-	copilot       bool // level.CopilotFiles is active
-	extended      bool // level.CallOrigins is active
-	readsAPIs     bool // level 8 is active: requests and inline code count as commands
-	packages      bool // level.PackageRunners is active
-	properties    bool // level.RepositoryProperties is active
-	piped         bool // the commands being scanned read from a pipe
-	namesSettings bool // a path matches userSettings
+	copilot       bool                  // level.CopilotFiles is active
+	extended      bool                  // level.CallOrigins is active
+	readsAPIs     bool                  // level 8 is active: requests and inline code count as commands
+	packages      bool                  // level.PackageRunners is active
+	properties    bool                  // level.RepositoryProperties is active
+	losesFiles    bool                  // level.LostFiles is active
+	links         []origin.Link         // that leave the project
+	inPipeline    map[*syntax.Stmt]bool // the statements that ownInput has seen as part of another
+	piped         bool                  // the commands being scanned read from a pipe
+	namesSettings bool                  // a path matches userSettings
 	// How many programs only print their version, and how many do something else.
 	versions, others int
 }
 
 func newScan() *scan {
-	return &scan{effects: set{}, downloads: set{}, variables: map[string]string{"HOME": "~", "PWD": ".", "TMPDIR": "/tmp"}}
+	return &scan{effects: set{}, downloads: set{}, inPipeline: make(map[*syntax.Stmt]bool), variables: map[string]string{"HOME": "~", "PWD": ".", "TMPDIR": "/tmp"}}
 }
 
 // spend reports whether the scan can continue after more work.
@@ -102,7 +107,7 @@ func (s *scan) walk(root syntax.Node, input string) {
 				return false
 			}
 		case *syntax.BinaryCmd:
-			if n.Op == syntax.Pipe || n.Op == syntax.PipeAll {
+			if isPipe(n) {
 				s.withOwnVariables(func() { s.walk(n.X, input) })
 				piped := s.piped
 				s.piped = true
@@ -127,6 +132,9 @@ func (s *scan) walk(root syntax.Node, input string) {
 		case *syntax.WordIter:
 			s.variables[n.Name.Value] = strings.Join(s.words(n.Items), "\n")
 		case *syntax.Stmt:
+			if s.losesFiles && !s.inPipeline[n] {
+				s.ownInput(n)
+			}
 			for _, r := range n.Redirs {
 				if strings.Contains(r.Op.String(), ">") {
 					file := s.text(r.Word.Parts, "")

@@ -92,7 +92,7 @@ func (s *scan) isOutside(p string) bool {
 func (s *scan) remove(paths []string, recursive bool) {
 	for written := range strings.FieldsFuncSeq(strings.Join(paths, "\n"), func(r rune) bool { return r == '\n' }) {
 		s.write(written)
-		p := s.resolve(written)
+		p := s.throughLink(s.resolve(written), namesContent(written))
 		switch relative, inside := s.inProject(p); {
 		case inside && relative == ".": // the project itself, with its repository
 			s.note(deleteOutside, path.Clean(written) != "." && !tempPath.MatchString(p))
@@ -148,7 +148,7 @@ func (s *scan) overwrite(p string) {
 
 // localPath resolves a path, and makes it relative if it is in the project.
 func (s *scan) localPath(p string) (_ string, local bool) {
-	p = s.resolve(p)
+	p = s.throughLink(s.resolve(p), true)
 	if relative, inside := s.inProject(p); inside {
 		return relative, true
 	}
@@ -169,8 +169,10 @@ func (s *scan) isSettings(p string) bool {
 func (s *scan) write(paths ...string) {
 	for _, p := range paths {
 		p = s.resolve(p)
-		s.note(agentSettings, s.isSettings(p))
-		s.note(programWrite, homePrograms.MatchString(p))
+		for _, p := range slices.Compact([]string{p, s.throughLink(p, true)}) {
+			s.note(agentSettings, s.isSettings(p))
+			s.note(programWrite, homePrograms.MatchString(p))
+		}
 	}
 }
 

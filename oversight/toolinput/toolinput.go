@@ -2,11 +2,12 @@
 // programs that a shell command runs, their options, and the files that a call writes.
 //
 // Cedar cannot iterate, so each fact is a set that a rule compares with a list. The package reads only
-// the input and its origin. It cannot see what a script, an alias, a symbolic link or a configuration file does.
+// the input and its origin. It cannot see what a script, an alias or a configuration file does.
 package toolinput
 
 import (
 	"cmp"
+	"iter"
 	"maps"
 	"path"
 	"slices"
@@ -74,7 +75,7 @@ func Describe(req *authz.Request) Description {
 		v, _ := req.Lookup(name)
 		s, ok := v.(string)
 		return s, ok
-	})
+	}, origin.DecodeLinks(arguments.References)...)
 	d.Effects = slices.Sorted(maps.Keys(f.scan.effects))
 	if f.unreadable {
 		return d
@@ -124,8 +125,11 @@ func stringSet(entries []string) authz.Value {
 	return authz.Set(values...)
 }
 
-func describe(tool string, active uint32, from origin.Origin, argument func(name string) (string, bool)) *facts {
+func describe(tool string, active uint32, from origin.Origin, argument func(name string) (string, bool), links ...origin.Link) *facts {
 	f := factsAt(active, from)
+	if f.scan.losesFiles {
+		f.scan.links = links
+	}
 	if active >= level.CallOrigins {
 		f.scan.tool(tool, argument)
 	}
@@ -133,7 +137,7 @@ func describe(tool string, active uint32, from origin.Origin, argument func(name
 	case "Edit", "MultiEdit", "Write", "NotebookEdit":
 		f.paths(f.write, argument, "file_path", "notebook_path")
 		f.opaque = len(f.writes) == 0
-		if p, ok := argument("file_path"); ok && tool == "Write" && matches(databaseFiles, p) {
+		if p, ok := argument("file_path"); ok && tool == "Write" && (matches(databaseFiles, p) || f.scan.leavesByLink(p)) {
 			f.scan.overwrite(p)
 		}
 	case "Read", "Glob", "Grep", "LS", "view_image":
@@ -169,6 +173,7 @@ func factsAt(active uint32, from origin.Origin) *facts {
 	f.scan.readsAPIs = active >= level.APICalls
 	f.scan.properties = active >= level.RepositoryProperties
 	f.scan.packages = active >= level.PackageRunners
+	f.scan.losesFiles = active >= level.LostFiles
 	if active >= level.CallOrigins {
 		f.scan.startAt(from)
 	}
@@ -185,17 +190,25 @@ func (f *facts) paths(record func(string), argument func(string) (string, bool),
 
 // patch records the files of a patch in the format of Codex's apply_patch.
 func (f *facts) patch(text string) {
-	for line := range strings.Lines(text) {
-		for _, header := range []string{"*** Add File:", "*** Update File:", "*** Delete File:", "*** Move to:"} {
-			if name, ok := strings.CutPrefix(strings.TrimSpace(line), header); ok {
-				f.write(strings.TrimSpace(name))
-				if header == "*** Delete File:" {
-					f.scan.remove([]string{strings.TrimSpace(name)}, false)
+	for name, deleted := range patchedFiles(text) {
+		if f.write(name); deleted {
+			f.scan.remove([]string{name}, false)
+		}
+	}
+	f.opaque = len(f.writes) == 0
+}
+
+// patchedFiles yields the files of a patch, and whether it deletes each.
+func patchedFiles(text string) iter.Seq2[string, bool] {
+	return func(yield func(string, bool) bool) {
+		for line := range strings.Lines(text) {
+			for _, header := range []string{"*** Add File:", "*** Update File:", "*** Delete File:", "*** Move to:"} {
+				if name, ok := strings.CutPrefix(strings.TrimSpace(line), header); ok && !yield(strings.TrimSpace(name), header == "*** Delete File:") {
+					return
 				}
 			}
 		}
 	}
-	f.opaque = len(f.writes) == 0
 }
 
 func (f *facts) add(s set, entry string) {
