@@ -3,6 +3,7 @@ package policy
 import (
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -21,13 +22,17 @@ var runKeys = map[string][]string{
 	"run.command": {"sandbox", "template", "argv"},
 }
 
-// lintArguments returns the likely mistakes in how a rule reads decimals, runKeys and context.parsed.
+// lintArguments returns the likely mistakes in how a rule reads decimals, runKeys, context.command and context.parsed.
 func lintArguments(p *ast.Policy) (problems []string) {
 	var paths []string
 	for _, c := range p.Conditions {
 		ast.Inspect(ast.NewNode(c.Body), func(n ast.IsNode) bool {
 			if path, ok := contextPath(n); ok {
 				paths = append(paths, strings.TrimPrefix(path, "."))
+			}
+			if like, ok := n.(ast.NodeTypeLike); ok && hasFixedSpace(like) {
+				problems = append(problems, fmt.Sprintf("%s misses a command with an option or other spacing between the words; "+
+					"use context.parsed.commands, or * in place of the space", like.Value.MarshalCedar()))
 			}
 			return true
 		})
@@ -62,6 +67,14 @@ func lintArguments(p *ast.Policy) (problems []string) {
 	}
 	return problems
 }
+
+// hasFixedSpace reports whether a pattern for the raw command has a space between two words.
+func hasFixedSpace(like ast.NodeTypeLike) bool {
+	path, _ := contextPath(like.Arg)
+	return path == ".command" && spaceBetweenWords.Match(like.Value.MarshalCedar())
+}
+
+var spaceBetweenWords = regexp.MustCompile(`\w [\w-]`)
 
 // contextPath returns ".a.b" for "context.a.b" and for "context.a has b".
 func contextPath(n ast.IsNode) (path string, ok bool) {
