@@ -234,7 +234,7 @@ func (c *Config) complete() error {
 		return fmt.Errorf("admission is %q: %w", c.Admission, CheckAdmission(c.Admission))
 	case c.NoProvider && len(c.Deployments) > 0:
 		return errors.New("no_provider conflicts with deployments; remove one of them")
-	case !c.NoProvider && len(c.Deployments) == 0:
+	case !c.NoProvider && len(c.Deployments) == 0 && (c.Node == nil || !c.Node.Selected):
 		return errors.New("deployments is empty; add one with a name and a url")
 	}
 	models := map[string]string{} // by deployment

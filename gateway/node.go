@@ -35,6 +35,8 @@ type Node struct {
 	Dial func(service nhi.ID) (Conn, error)
 	// DiskFull reports whether the cluster refuses events for lack of disk space. It can be nil.
 	DiskFull func() bool
+	// Selected means that the file has only the deployments that the ledger names, which can be none.
+	Selected bool
 }
 
 // LoadNodeConfig is [LoadConfig] for a gateway that runs in a node.

@@ -13,6 +13,7 @@ import (
 	access "github.com/creto-systems/creto/access/kind"
 	"github.com/creto-systems/creto/access/people"
 	"github.com/creto-systems/creto/access/signin"
+	"github.com/creto-systems/creto/access/upstream"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/outbox"
 	"github.com/creto-systems/creto/meter"
@@ -65,7 +66,7 @@ func (n *notice) describeControl(state *approvalapi.State, e *endpoint) error {
 		m.describeTakeover(n, e)
 		return nil
 	}
-	counter.Changes(state.View, slices.Concat(announcedKinds, substituteKinds), func(l *control.Link, f *control.Facts) {
+	counter.Changes(state.View, slices.Concat(announcedKinds, substituteKinds, upstream.KindNames), func(l *control.Link, f *control.Facts) {
 		if l.Index < m.From {
 			m.before[settingKey{l.Kind, f.Subject}] = setting{l, f}
 		} else {

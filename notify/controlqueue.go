@@ -7,6 +7,7 @@ import (
 
 	access "github.com/creto-systems/creto/access/kind"
 	"github.com/creto-systems/creto/access/signin"
+	"github.com/creto-systems/creto/access/upstream"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/outbox"
@@ -146,7 +147,7 @@ func (a announcer) gather(v ledger.View, leaf *verify.Leaf, payload []byte, d *l
 	ofChannel := leaf.Kind == outbox.KindSet || leaf.Kind == outbox.KindRemove
 	ofStatus := statusVerbs[leaf.Kind] != "" && changesOverseer(v, leaf, payload)
 	ofSubstitute := leaf.Kind == kind.Away && v.Active() >= level.Escapes && !eventBody[kind.AwayBody](payload).Substitute.IsZero()
-	if !ofChannel && !ofStatus && !ofSubstitute && !slices.Contains(announcedKinds, leaf.Kind) {
+	if !ofChannel && !ofStatus && !ofSubstitute && !slices.Contains(announcedKinds, leaf.Kind) && !slices.Contains(upstream.KindNames, leaf.Kind) {
 		return
 	}
 	if row := loadControlRow(v, leaf.Time); !ofChannel || row.Batch.Retired != nil {

@@ -45,6 +45,10 @@ type Dialer struct {
 	Proxy   *Proxy         // nil connects directly
 	Resolve func(ctx context.Context, network, host string) ([]netip.Addr, error)
 	Dial    func(ctx context.Context, network, address string) (net.Conn, error)
+
+	// FormerRelays has the earlier values of Relay, each with the time of its replacement in Unix
+	// nanoseconds. Only a channel that was set before that time may use one.
+	FormerRelays map[string]int64
 }
 
 // NewDialer returns a Dialer that uses the system's resolver and network.
@@ -53,9 +57,10 @@ func NewDialer(allow []netip.Prefix) *Dialer {
 }
 
 // dialMail connects to an SMTP server. The operator's relay may be on a private network or loopback.
-func (d *Dialer) dialMail(ctx context.Context, address string) (net.Conn, error) {
+// setAt is when the channel was set, or 0 if that is unknown.
+func (d *Dialer) dialMail(ctx context.Context, address string, setAt int64) (net.Conn, error) {
 	wider := *d
-	if address == d.Relay {
+	if address == d.Relay || 0 < setAt && setAt < d.FormerRelays[address] {
 		wider.Allow = slices.Concat(d.Allow, Loopback(), prefixes("10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "fc00::/7"))
 	}
 	return wider.DialContext(ctx, "tcp", address)

@@ -97,12 +97,23 @@ func TestOnlyMailReachesTheRelay(t *testing.T) {
 	var dialed []string
 	d := fakeDialer(&dialed, "10.0.8.25")
 	d.Relay = relay
-	if _, err := d.dialMail(t.Context(), relay); !errors.Is(err, errNoSocket) {
+	if _, err := d.dialMail(t.Context(), relay, 1); !errors.Is(err, errNoSocket) {
 		t.Errorf("got %v, want an attempt to connect", err)
 	}
-	_, otherPort := d.dialMail(t.Context(), "relay.example.com:80")
+	_, otherPort := d.dialMail(t.Context(), "relay.example.com:80", 1)
 	_, notMail := d.DialContext(t.Context(), "tcp", relay)
 	if !errors.Is(otherPort, errForbiddenAddress) || !errors.Is(notMail, errForbiddenAddress) || !slices.Equal(dialed, []string{"10.0.8.25:25"}) {
 		t.Errorf("got %v, %v and the connections %v, want two refusals and one connection", otherPort, notMail, dialed)
+	}
+}
+
+func TestOnlyEarlierChannelsReachAFormerRelay(t *testing.T) {
+	const relay = "old.example.com:25"
+	d := fakeDialer(new([]string), "10.0.8.25")
+	d.FormerRelays = map[string]int64{relay: 100}
+	for setAt, want := range map[int64]error{99: errNoSocket, 100: errForbiddenAddress, 0: errForbiddenAddress} {
+		if _, err := d.dialMail(t.Context(), relay, setAt); !errors.Is(err, want) {
+			t.Errorf("a channel from time %d: got %v, want %v", setAt, err, want)
+		}
 	}
 }

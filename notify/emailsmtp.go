@@ -60,7 +60,7 @@ func (s *Service) dialSMTP(ctx context.Context, e *endpoint) (*smtpSession, erro
 }
 
 func (s *Service) openSMTP(ctx context.Context, e *endpoint, token string) (*smtpSession, error) {
-	conn, err := s.cfg.Dialer.dialMail(ctx, e.Settings.SMTP)
+	conn, err := s.cfg.Dialer.dialMail(ctx, e.Settings.SMTP, e.setAt)
 	if err != nil {
 		return nil, err
 	}

@@ -65,6 +65,7 @@ type endpoint struct {
 	channel.Config
 	tenant nhi.ID
 	name   string
+	setAt  int64 // the time of its channel.set
 }
 
 func (e *endpoint) secrets() redact.Secrets {
@@ -74,6 +75,9 @@ func (e *endpoint) secrets() redact.Secrets {
 
 func openEndpoint(state *approvalapi.State, c outbox.Channel) (*endpoint, error) {
 	e := &endpoint{tenant: state.Tenant().ID, name: c.Name}
+	if leaf, ok := state.Leaf(c.Index); ok {
+		e.setAt = leaf.Time
+	}
 	// The configuration is checked again because the ledger cannot read addenda.
 	if json.Unmarshal(state.Addendum(c.Index, c.Config), &e.Config) != nil || e.Check(c.Type) != nil {
 		return nil, errors.New("the channel's configuration was erased or is invalid; add the channel again")

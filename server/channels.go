@@ -48,7 +48,7 @@ func channelDialer(s *Server) (*notify.Dialer, error) {
 		allow = append(allow, netip.MustParsePrefix(network)) // checked by Config.Validate
 	}
 	dialer := notify.NewDialer(allow)
-	dialer.Relay = config.SMTPRelay
+	dialer.Relay, dialer.FormerRelays = config.SMTPRelay, upstreamHost{s}.formerRelays()
 	if config.Proxy == "" {
 		return dialer, nil
 	}

@@ -50,12 +50,8 @@ func (h mcpHost) newGateway(ctx context.Context, conn grpc.ClientConnInterface, 
 		}
 	}
 	g := mcpgateway.New(ctx, s.cfg.Path(datadir.MCPDir), o)
-	_ = g.Reload(h.loadConfig) // it logs the error
+	_ = upstreamHost(h).loadMCP(g) // it logs the error
 	return g
-}
-
-func (h mcpHost) loadConfig() (*mcpgateway.Config, error) {
-	return mcpgateway.LoadNodeConfig(h.s.cfg.Path(h.s.cfg.MCP.Config))
 }
 
 // gateway returns nil if the node has none.

@@ -67,7 +67,7 @@ func (h gatewayHost) reload(ctx context.Context) *cretov1.ReloadStatus {
 		check(s.cfg.Inference.Config, err)
 	}
 	if mcp := (mcpHost{s}); mcp.gateway() != nil {
-		check(s.cfg.MCP.Config, mcp.gateway().Reload(mcp.loadConfig))
+		check(s.cfg.MCP.Config, upstreamHost{s}.loadMCP(mcp.gateway()))
 	}
 	if s.apiCert != nil {
 		check(s.cfg.APITLS.Cert, s.apiCert.Reload())

@@ -73,6 +73,8 @@ func (s *Server) Run(ctx context.Context) error {
 	task("key-encryption keys", func(ctx context.Context) error { return s.keys.Watch(ctx, s.ledger, s.log) })
 	task("api certificate", s.watchAPICertificate)
 	task("reload", gatewayHost{s}.runReloads)
+	task("served upstreams", upstreamHost{s}.follow)
+	service("record of upstreams", upstreamHost{s}.record)
 	task("anchors", s.anchors.Run)
 	task("consensus time", func(ctx context.Context) error {
 		s.raft.ServeReadIndexes(ctx, s.syncTime)

@@ -76,6 +76,8 @@ type Options struct {
 	Listeners Listeners
 	// Inference is the gateway that Config.Inference describes. The caller runs it.
 	Inference InferenceGateway
+	// Upstreams, if set, connects the gateways with the ledger's lists of providers and MCP servers.
+	Upstreams *Upstreams
 	// Reload makes the node read its gateways' files and its api_tls certificate again.
 	Reload <-chan os.Signal
 
@@ -399,6 +401,7 @@ func (s *Server) open() error {
 		Waited: func(d time.Duration) { s.metrics.waited.Observe(d.Seconds()) },
 	})
 	s.openStripe()
+	upstreamHost{s}.open()
 	if err := s.openChannels(); err != nil {
 		return err
 	}

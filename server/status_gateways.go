@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/creto-systems/creto/access/upstream"
 	"github.com/creto-systems/creto/consensus"
 	"github.com/creto-systems/creto/internal/ctxtime"
 	"github.com/creto-systems/creto/ledger"
@@ -31,6 +32,7 @@ func (h gatewayHost) status() (gateways []*cretov1.GatewayStatus) {
 		}
 		st := &cretov1.GatewayStatus{Name: "inference", Error: strings.ToValidUTF8(cause, "?")}
 		g.AddStatus(st)
+		upstreamHost(h).addStatus(st, upstream.Provider)
 		gateways = append(gateways, st)
 	}
 	if g := (mcpHost{s}).gateway(); g != nil {
@@ -38,7 +40,9 @@ func (h gatewayHost) status() (gateways []*cretov1.GatewayStatus) {
 		if cause == "" && h.lacksTenant(s.cfg.MCP.Tenant) {
 			cause = doctor.NoTenant
 		}
-		gateways = append(gateways, &cretov1.GatewayStatus{Name: "mcp", Error: cause})
+		st := &cretov1.GatewayStatus{Name: "mcp", Error: cause}
+		upstreamHost(h).addStatus(st, upstream.MCPServer)
+		gateways = append(gateways, st)
 	}
 	return gateways
 }

@@ -28,7 +28,7 @@ func TestStatusExplainsAGateway(t *testing.T) {
 		if err := os.WriteFile(file, []byte(step[0]), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		s.api.mcp.Reload(mcpHost{s}.loadConfig)
+		upstreamHost{s}.loadMCP(s.api.mcp)
 		status, err := (&clusterService{s: s}).Status(t.Context(), &cretov1.StatusRequest{})
 		got := status.GetGateways()
 		if err != nil || len(got) != 1 || !strings.Contains(got[0].GetError(), step[1]) || strings.Contains(got[0].GetError(), "sk-secret") {

@@ -172,14 +172,15 @@ func (s *Setup) applyToHosts(ctx context.Context, p *plan) error {
 			return err
 		}
 	}
-	if raised, err := (upgrade{s.cluster}).finalize(ctx); err != nil || !raised {
+	raised, err := (upgrade{s.cluster}).finalize(ctx)
+	if err != nil || !raised && (!p.tenant.WaitsForHosts() || s.hosts.Outdated()) {
 		return err
 	}
 	leader, err := s.awaitLeader(ctx)
 	if err != nil {
 		return err
 	}
-	rest, err := s.planTenant(ctx, leader) // parts of the file may have waited for the new level
+	rest, err := s.planTenant(ctx, leader) // parts of the file may have waited for the new level, or for the hosts
 	if err != nil {
 		return err
 	}

@@ -71,6 +71,8 @@ func (s *Setup) planTenant(ctx context.Context, leader hosts.Probe) (*tenant.Pla
 		Emergency:  s.Emergency,
 		Invite:     invite,
 		ClusterDir: s.dir,
+
+		HostsOutdated: s.hosts.Outdated(),
 	})
 }
 

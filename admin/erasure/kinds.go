@@ -116,6 +116,7 @@ var rules = []rule{
 		"stripe.batch", "stripe.cancel", "stripe.customer", "stripe.entitled", "stripe.notice", "stripe.payer", "stripe.payment",
 		"stripe.refresh", "stripe.resolve", "stripe.sent", "stripe.set",
 		"subscription.cancel", "subscription.pause", "subscription.resume", "supervision.gap", "team.managers",
+		"upstream.record", "upstream.remove", "upstream.set",
 		"token.create", "token.revoke", "usage.reverse", "workload.bind", "workload.exchange", "workload.unbind",
 	}, attached, aboutNamed, 0},
 }

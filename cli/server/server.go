@@ -101,10 +101,12 @@ func serve(ctx context.Context, env *cmdenv.Env, cfg *datadir.Config) error {
 		signal.Notify(reload, syscall.SIGHUP)
 	}
 	opt := server.Options{Logger: log, Version: cmdenv.BuildVersion().Version, Level: cmdenv.FeatureLevel(), Exit: os.Exit, Reload: reload}
+	opt.Upstreams = server.NewUpstreams(cfg, gateway.DescribeFile)
 	var gw *embedded.Gateway
 	if c := cfg.Inference; c.Enabled() {
 		host := gateway.Node{Tenant: c.Tenant, KeyFile: cfg.Path(c.KeyFile), DataDir: cfg.Path(datadir.GatewayDir)}
 		gw = embedded.New(cfg.Path(c.Config), host, log)
+		gw.SetSource(opt.Upstreams.Providers)
 		opt.Inference = gw
 	}
 	s, err := server.New(*cfg, opt)

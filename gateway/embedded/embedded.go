@@ -37,6 +37,7 @@ type Gateway struct {
 	node    gateway.Node
 	log     *slog.Logger
 	created time.Time
+	source  Source // can be nil
 
 	running  atomic.Pointer[gateway.Gateway]
 	cause    atomic.Pointer[error] // of the last failed start
@@ -56,6 +57,20 @@ func New(config string, node gateway.Node, log *slog.Logger) *Gateway {
 	return g
 }
 
+// A Source chooses the deployments of the configuration file that are served. Each method calls apply
+// with the path of a file that has only those. The calls of apply do not overlap.
+type Source interface {
+	// Load reads the configuration file again.
+	Load(apply func(path string) error) error
+	// Follow calls apply only if the choice has changed.
+	Follow(apply func(path string) error) error
+	// Selects reports whether the source can leave deployments out.
+	Selects() bool
+}
+
+// SetSource must precede Run.
+func (g *Gateway) SetSource(s Source) { g.source, g.node.Selected = s, s.Selects() }
+
 // Run starts the gateway as soon as it can. When ctx ends, running calls get time to finish and are
 // settled.
 func (g *Gateway) Run(ctx context.Context) {
@@ -63,6 +78,9 @@ func (g *Gateway) Run(ctx context.Context) {
 	running := g.start(ctx)
 	if running == nil {
 		return
+	}
+	if err := g.follow(ctx, running); err != nil { // the ledger can have caught up while the gateway waited for it
+		g.log.Error("cannot serve the ledger's providers", "err", err)
 	}
 	g.running.Store(running)
 	close(g.started)
@@ -78,11 +96,46 @@ func (g *Gateway) Run(ctx context.Context) {
 // Reload reads the configuration again, as [gateway.Gateway.Reload] does. A gateway that has not
 // started needs a restart, because an attempt with the previous file can be under way.
 func (g *Gateway) Reload(ctx context.Context) (needsRestart bool, err error) {
-	if running := g.running.Load(); running != nil {
-		return running.Reload(ctx, g.load)
+	running := g.running.Load()
+	if running == nil {
+		_, err = gateway.LoadNodeConfig(g.config, g.node)
+		return true, err
 	}
-	_, err = g.load()
-	return true, err
+	applied := false
+	err = g.withFile(func(path string) (err error) {
+		applied = true
+		needsRestart, err = g.apply(ctx, running, path)
+		return err
+	})
+	if !applied { // the gateway logs and counts the error
+		return running.Reload(ctx, func() (*gateway.Config, error) { return nil, err })
+	}
+	return needsRestart, err
+}
+
+// Follow applies a change of the source's choice, if the gateway has started.
+func (g *Gateway) Follow(ctx context.Context) error { return g.follow(ctx, g.running.Load()) }
+
+func (g *Gateway) follow(ctx context.Context, running *gateway.Gateway) error {
+	if running == nil || g.source == nil {
+		return nil
+	}
+	return g.source.Follow(func(path string) error {
+		_, err := g.apply(ctx, running, path)
+		return err
+	})
+}
+
+func (g *Gateway) apply(ctx context.Context, running *gateway.Gateway, path string) (needsRestart bool, err error) {
+	return running.Reload(ctx, func() (*gateway.Config, error) { return gateway.LoadNodeConfig(path, g.node) })
+}
+
+// withFile calls apply with the file to serve.
+func (g *Gateway) withFile(apply func(path string) error) error {
+	if g.source == nil {
+		return apply(g.config)
+	}
+	return g.source.Load(apply)
 }
 
 // Settle calls [gateway.Gateway.Settle], if the gateway has started.
@@ -95,8 +148,12 @@ func (g *Gateway) Settle(ctx context.Context) {
 // Done is closed when Run returns.
 func (g *Gateway) Done() <-chan struct{} { return g.done }
 
-func (g *Gateway) load() (*gateway.Config, error) {
-	return gateway.LoadNodeConfig(g.config, g.node)
+func (g *Gateway) load() (c *gateway.Config, err error) {
+	err = g.withFile(func(path string) (err error) {
+		c, err = gateway.LoadNodeConfig(path, g.node)
+		return err
+	})
+	return c, err
 }
 
 // start returns nil if ctx ends first. It logs a cause only when it changes.

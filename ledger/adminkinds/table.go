@@ -98,6 +98,11 @@ var table = map[string]Row{
 	"team.managers":            {Recorded: 7, Confirmable: 5, Confirmed: Directly, Exempt: Always},
 	"team.set":                 {Recorded: 7, State: true, Mailed: 7, Confirmable: 6, Confirmed: Directly, Exempt: ByBody},
 
+	// Providers and MCP servers
+	"upstream.record": {Recorded: 9, Mailed: 9, Exempt: Always},
+	"upstream.remove": {Recorded: 9, Mailed: 9, Exempt: Always, Signers: DelegatedAdmins},
+	"upstream.set":    {Recorded: 9, Mailed: 9, Confirmable: 9, Exempt: ByBody, Signers: DelegatedAdmins},
+
 	// Notifications and messages
 	"channel.remove":  {Recorded: 7, Mailed: 7, Confirmable: 7},
 	"channel.set":     {Recorded: 7, Mailed: 7, Confirmable: 7},

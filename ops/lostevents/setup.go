@@ -6,6 +6,7 @@ import (
 
 	access "github.com/creto-systems/creto/access/kind"
 	"github.com/creto-systems/creto/access/setuprun"
+	"github.com/creto-systems/creto/access/upstream"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/outbox"
 	"github.com/creto-systems/creto/ledger/segment"
@@ -34,7 +35,7 @@ type Setup struct {
 func isInFile(kind string) bool {
 	switch kind {
 	case outbox.KindSet, meter.Set, access.Rules, access.GroupRoles, oversight.SetTeam, oversight.SetManagers, oversight.Publish,
-		ledger.KindRetentionSet, sandbox.SetTemplate, sandbox.SetTemplateBudget:
+		ledger.KindRetentionSet, sandbox.SetTemplate, sandbox.SetTemplateBudget, upstream.KindSet, upstream.KindRemove:
 		return true
 	}
 	return false

@@ -233,7 +233,7 @@ var phrases = map[string]string{
 
 // IsConfiguration reports whether events of a kind can belong to the chain Configuration.
 func IsConfiguration(kindName string) bool {
-	return phrases[kindName] != "" || slices.Contains(StateKinds, kindName)
+	return phrases[kindName] != "" || upstreamPhrases[kindName] != "" || slices.Contains(StateKinds, kindName)
 }
 
 func (h *History) otherChange(kindName string, f *Facts) string {
@@ -242,7 +242,7 @@ func (h *History) otherChange(kindName string, f *Facts) string {
 		subject = h.name(f.Subject)
 	}
 	people := list(h.Approvers(&Facts{People: f.People}))
-	phrase := cmp.Or(phrases[kindName], "signed an event of the kind "+kindName)
+	phrase := cmp.Or(phrases[kindName], upstreamPhrases[kindName], "signed an event of the kind "+kindName)
 	return strings.NewReplacer("SUBJECT", subject, "NAME", f.Name, "STATE", f.State, "PEOPLE", people).Replace(phrase)
 }
 

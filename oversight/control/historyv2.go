@@ -51,6 +51,8 @@ func Author(kindName, signer string) string {
 		return "the identity provider"
 	case IsSignIn(kindName):
 		return "a sign-in"
+	case kindName == kindUpstreamRecord:
+		return "a node"
 	}
 	return signer
 }

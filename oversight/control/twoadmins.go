@@ -62,6 +62,7 @@ var protectedPhrases = map[string]string{
 	"sandbox.template":            "set the sandbox template NAME",
 	kind.SetTeam:                  "set the team SUBJECT",
 	"token.create":                "created a token for SUBJECT",
+	"upstream.set":                "set NAME",
 	"workload.bind":               "bound the workload NAME to SUBJECT",
 	"workload.starters":           "set the starters of the workload NAME",
 }

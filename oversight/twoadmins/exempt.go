@@ -8,6 +8,7 @@ import (
 	access "github.com/creto-systems/creto/access/kind"
 	"github.com/creto-systems/creto/access/people"
 	"github.com/creto-systems/creto/access/signin"
+	"github.com/creto-systems/creto/access/upstream"
 	"github.com/creto-systems/creto/access/workload"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/meter"
@@ -34,6 +35,9 @@ func isExempt(v ledger.View, ev *ledger.Event) bool {
 		return bodyOf[request.SettingsBody](ev).OnlyRemovesProposers(request.Settings(v))
 	case access.Rules:
 		return onlyChangesBudgets(v, bodyOf[access.RulesBody](ev))
+	case upstream.KindSet:
+		e := bodyOf[upstream.Entry](ev)
+		return upstream.Read(v, e.Type).OnlyTightens(*e)
 	case kind.SetTeam:
 		return onlyTightensTeam(v, ev, bodyOf[kind.TeamBody](ev))
 

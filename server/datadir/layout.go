@@ -39,8 +39,10 @@ const (
 	GatewayConfigFile = "gateway.yaml"
 	GatewayKeyFile    = "keys/gateway.key"
 	MCPConfigFile     = "mcp.yaml"
-	MCPDir            = "mcp"       // the keys of tool calls that wait for approval
-	GatewayDir        = "inference" // the gateway's spool
+	// ServedDir has a node's own copies of its providers and MCP servers; see package served.
+	ServedDir  = KeysDir + "/served"
+	MCPDir     = "mcp"       // the keys of tool calls that wait for approval
+	GatewayDir = "inference" // the gateway's spool
 )
 
 // What a first-start file says. It is there until the node has a Raft log: a node that has lost its log must not begin anew,

@@ -10,6 +10,7 @@ import (
 	"github.com/creto-systems/creto/access/provision"
 	"github.com/creto-systems/creto/access/setuprun"
 	"github.com/creto-systems/creto/access/signin"
+	"github.com/creto-systems/creto/access/upstream"
 	"github.com/creto-systems/creto/access/workload"
 	"github.com/creto-systems/creto/admin/erasure"
 	"github.com/creto-systems/creto/billing"
@@ -123,6 +124,7 @@ func (d *Domains) Kinds() []ledger.Kind {
 		gap.Kinds(),
 		d.Outbox.Wrap(controlRecord),
 		setuprun.Kinds(),
+		upstream.Kinds(),
 		d.Outbox.Wrap(changeRequests),
 		sandboxtoken.Kinds(d.Sandbox),
 		lost.Kinds(),

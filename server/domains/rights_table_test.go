@@ -87,6 +87,10 @@ var rightsTable = map[string]rightsRow{
 	"workload.starters":    {optedIn, `{"name":"bound","required":true}`},
 	"workload.unbind":      {deputies, `{"name":"bound"}`},
 
+	"upstream.record": {nobody, `{"type":"provider"}`},
+	"upstream.remove": {optedIn, `{"type":"provider","name":"p"}`},
+	"upstream.set":    {optedIn, `{"type":"provider","name":"p","address":"https://models.example.com"}`},
+
 	"identity.confirm":    {optedIn, `{"id":$SPARE}`},
 	"identity.erase":      {nobody, `{"index":1}`},
 	"identity.join":       {optedIn, `{"human":$OWNER,"other":$SPARE}`},

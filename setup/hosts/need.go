@@ -89,6 +89,12 @@ func needOf(host string, p Probe, sum string) (n Need) {
 
 func lacksTenant(g *cretov1.GatewayStatus) bool { return g.GetError() == doctor.NoTenant }
 
+// Outdated reports whether a host answers with other settings than the file's, as of the last Observe.
+func (s *Set) Outdated() bool {
+	needs, _ := s.Needs() // the hosts' plan reports an error
+	return slices.ContainsFunc(needs, func(n Need) bool { return n.Action == Update })
+}
+
 // Drained returns the hosts whose nodes are drained.
 func (s *Set) Drained() (hosts []string) {
 	for i, p := range s.Probes {

@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/creto-systems/creto/internal/boundedfile"
 	"github.com/creto-systems/creto/internal/durable"
@@ -69,8 +70,12 @@ func ReadArchive(r io.Reader) (Files, error) {
 }
 
 // names returns node.yaml last. It has the hash of the other files, so it must not arrive without them.
+// The gateways' files come first, so that a running node never takes a new key for that of the old address.
 func (f Files) names() []string {
 	names := slices.DeleteFunc(slices.Sorted(maps.Keys(f)), func(name string) bool { return name == datadir.ConfigFile })
+	isKey := func(name string) bool { return strings.HasPrefix(name, datadir.KeysDir+"/") }
+	keys := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return !isKey(name) })
+	names = append(slices.DeleteFunc(names, isKey), keys...)
 	return append(names, datadir.ConfigFile)
 }
 

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path"
 	"slices"
 
 	"go.yaml.in/yaml/v3"
@@ -11,6 +12,7 @@ import (
 	"github.com/creto-systems/creto/internal/lazy/regexp"
 	"github.com/creto-systems/creto/internal/yamlfile"
 	"github.com/creto-systems/creto/oversight/mcpgateway"
+	"github.com/creto-systems/creto/server/datadir"
 )
 
 // MCPServer is a server of the MCP gateway, with the setting that the policy holds.
@@ -80,7 +82,9 @@ func (f *File) warnOfUnguardedAliases() {
 // validateMCP loads mcp.yaml as a node would, and reports a problem at its place in the description.
 func (f *File) validateMCP() error {
 	if len(f.MCPServers) == 0 {
-		return nil
+		own := f.Node.MCP
+		return f.Require(!own.Enabled() || own.Config != "" && path.Clean(own.Config) != datadir.MCPConfigFile,
+			"node.mcp", "set config to a file other than %s, which belongs to setup; or list the servers in mcp_servers", datadir.MCPConfigFile)
 	}
 	if f.Node.MCP.Enabled() {
 		return f.ErrorAt("node.mcp", "setup sets this from mcp_servers; remove it")

@@ -5,6 +5,7 @@ import (
 
 	"github.com/creto-systems/creto/admin/team"
 	"github.com/creto-systems/creto/nhi"
+	creto "github.com/creto-systems/creto/sdk/go"
 )
 
 // planners has a planner for each kind of item. A planner reads the tenant through the session, and
@@ -16,6 +17,7 @@ type planners struct {
 	mail      *mailPlanner
 	templates *templatePlanner
 	teams     *teamPlanner
+	upstreams *upstreamPlanner
 	roles     *rolePlanner
 	admins    *adminPlanner
 	workloads *workloadPlanner
@@ -27,7 +29,7 @@ type planners struct {
 }
 
 // newPlanners first finds the teams' accounts, which several planners need.
-func newPlanners(ctx context.Context, s *session, m *merger) (*planners, error) {
+func newPlanners(ctx context.Context, s *session, m *merger, admin *creto.Client) (*planners, error) {
 	finder := &teamFinder{session: s, merger: m}
 	if err := finder.findTeams(ctx); err != nil {
 		return nil, err
@@ -43,6 +45,7 @@ func newPlanners(ctx context.Context, s *session, m *merger) (*planners, error) 
 		mail:      &mailPlanner{s, m},
 		templates: &templatePlanner{s, m},
 		teams:     &teamPlanner{session: s, merger: m, teams: accounts, findPeople: people.findPeople, planRules: rules.planRules, drafted: map[nhi.ID]team.Record{}},
+		upstreams: &upstreamPlanner{session: s, merger: m, admin: admin},
 		roles:     &rolePlanner{s, m},
 		admins:    &adminPlanner{s, m},
 		workloads: &workloadPlanner{session: s, merger: m, teams: accounts, findPeople: people.findPeople, newWorkloads: newWorkloads},
@@ -62,7 +65,9 @@ func (p *planners) plan(ctx context.Context) (items []*planItem, _ error) {
 		p.prices.planPrices,
 		p.mail.planMail,
 		p.templates.planRemovedTemplates,
+		p.upstreams.planRemovals,
 		p.teams.planTeams,
+		p.upstreams.planEntries,
 		p.templates.planTemplates,
 		p.roles.planRoles,
 		p.admins.planAdmins,

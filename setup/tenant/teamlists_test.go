@@ -72,7 +72,7 @@ func TestTeamListsItsModelsAndServers(t *testing.T) {
 
 	t.Log("A server's calls need a second person, also in a team that does not enforce.")
 	r.edit("wiki.invalid'", "wiki.invalid', approval: second_person")
-	r.apply("publish the policy")
+	r.apply("publish the policy", "serve the MCP server wiki at https://wiki.invalid, with a second person")
 	r.callServer(limited, "wiki", `"outcome": ?"pending"`)
 	r.callServer(free, "payments", allowed)
 	r.callModel(limited, provider.Large, 403)

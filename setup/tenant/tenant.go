@@ -57,6 +57,8 @@ type Config struct {
 	Invite string
 	// ClusterDir has the files that a restore has written.
 	ClusterDir string
+	// HostsOutdated means that a host runs with other settings than the file's.
+	HostsOutdated bool
 }
 
 func (c *Config) printf(format string, args ...any) { c.Print(fmt.Sprintf(format, args...)) }
@@ -191,7 +193,7 @@ func (p *Plan) connect(ctx context.Context) error {
 
 // planItems returns the changes of the tenant's items.
 func (p *Plan) planItems(ctx context.Context) (changes []string, err error) {
-	if p.planners, err = newPlanners(ctx, p.session, p.merger); err != nil {
+	if p.planners, err = newPlanners(ctx, p.session, p.merger, p.admin); err != nil {
 		return nil, err
 	}
 	items, err := p.planners.plan(ctx)
@@ -290,6 +292,9 @@ func (p *Plan) applyDirect(ctx context.Context) error {
 	}
 	return nil
 }
+
+// WaitsForHosts reports whether a later plan has more changes, once the hosts have the file's settings.
+func (p *Plan) WaitsForHosts() bool { return p.planners != nil && p.planners.upstreams.deferred }
 
 // Close revokes the read token. Later calls do nothing.
 func (p *Plan) Close(ctx context.Context) {

@@ -86,6 +86,7 @@ var withoutGenerator = map[string][]string{
 	"only a key's holder or the authority can replace the key, so it has no new holder":   {registry.KindRotate},
 	"it only confirms what a registrar made, and the steps have no registrar":             {registry.KindConfirm},
 	"it only ends the pause after a restore, and the steps have no restore":               {"restore.review"},
+	"only a node signs it, and package domains tests that":                                {"upstream.record"},
 	"it only routes notices": {"channel.set", "channel.remove"},
 	"it only removes old records": {
 		"admin.retention.set", "admin.erase.subject", "admin.hold.release", registry.KindErase,
@@ -102,6 +103,9 @@ func TestEveryKindHasAGeneratorOrAReason(t *testing.T) {
 		ofRun = append(ofRun, a.kinds...)
 	}
 	for _, a := range companyActions {
+		ofCompany = append(ofCompany, a.kinds...)
+	}
+	for _, a := range siteActions {
 		ofCompany = append(ofCompany, a.kinds...)
 	}
 	for _, names := range withoutGenerator {

@@ -84,11 +84,21 @@ func nodeRunsTheGateway(t *testing.T, s *scenario) {
 	equal(t, "a complete stream", g.succeed(a, request{api: messages, stream: true}).complete(), true)
 	g.fail(a, request{model: "unknown", size: 9 << 20}, http.StatusBadRequest, "model_not_priced") // above the node's own limit
 
+	// A node that is not from setup serves its own file, and records each change of it.
+	awaitRecords := func(n int) {
+		t.Helper()
+		waitFor(t, "the record of the deployments", func() bool {
+			return len(strings.Fields(s.run(t, "event", "list", "--kind", "upstream.record", "-q"))) == n
+		})
+	}
+	awaitRecords(1)
+
 	running := g.startStream(a, request{}, "a")
 	configure(withFallback(deployment("next", p, object{"model": provider.Small})))
 	signal(syscall.SIGHUP)
 	waitFor(t, "a reload", func() bool { return g.hasMetric(`reloads_total{result="success"} 1`) })
 	equal(t, "deployment", g.succeed(a, smart).Header.Get("Creto-Deployment"), "next")
+	awaitRecords(2)
 
 	signal(syscall.SIGTERM)
 	waitFor(t, "the gateway to drain", func() bool { return g.hasMetric("ready 0") })

@@ -6,6 +6,7 @@ import (
 	"github.com/creto-systems/creto/access/change/request"
 	access "github.com/creto-systems/creto/access/kind"
 	"github.com/creto-systems/creto/access/setuprun"
+	"github.com/creto-systems/creto/access/upstream"
 	"github.com/creto-systems/creto/access/workload"
 	"github.com/creto-systems/creto/billing"
 	"github.com/creto-systems/creto/billing/lost"
@@ -234,6 +235,19 @@ func newTable() map[string]Kind {
 			OCSF: "declare/declared an emergency, to use the authority's key in place of two admins"},
 		setuprun.Kind: {Body: setuprun.Body{},
 			OCSF: "record/recorded a run of setup[, running {running}]"},
+
+		upstream.KindRecord: {Body: upstream.RecordBody{},
+			Timeline: "record/Recorded the providers or MCP servers of a node",
+			OCSF:     "record/recorded the upstreams of type {type} that a node serves"},
+		upstream.KindRemove: {Body: upstream.RemoveBody{},
+			Timeline: "remove/Stopped serving {name}", Fallback: "a provider or an MCP server",
+			OCSF: "remove/removed upstream {name} of type {type}",
+			Lost: "Stopped serving the provider or MCP server {name}", Repeat: "creto setup, without it in the file"},
+		upstream.KindSet: {Body: upstream.Entry{},
+			Timeline: "set/Set the address of {name} to {address}", Fallback: "a provider or an MCP server",
+			OCSF:   "set/set upstream {name} of type {type} to {address}",
+			Action: "serve the provider or MCP server", Family: "upstream", Key: by("Type", "Name"), Flags: Replaces,
+			Lost: "Set the provider or MCP server {name} to {address}", Repeat: "creto setup"},
 
 		ledger.KindAct: {Body: ledger.ActBody{},
 			OCSF: "call/called {method} as {by}"},

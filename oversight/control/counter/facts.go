@@ -8,6 +8,7 @@ import (
 
 	"github.com/creto-systems/creto/access/change/request"
 	access "github.com/creto-systems/creto/access/kind"
+	"github.com/creto-systems/creto/access/upstream"
 	"github.com/creto-systems/creto/access/workload"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/outbox"
@@ -165,6 +166,15 @@ func changeFacts(v ledger.View, leaf *verify.Leaf, payload []byte) *control.Fact
 	case workload.KindBind:
 		b := bodyOf[workload.BindBody](payload)
 		f.Subject, f.Name = b.Agent, b.Name
+	case upstream.KindSet:
+		e := bodyOf[upstream.Entry](payload)
+		f.Name, f.State = upstream.Label(e.Type, e.Name), e.Describe()
+	case upstream.KindRemove:
+		b := bodyOf[upstream.RemoveBody](payload)
+		f.Name = upstream.Label(b.Type, b.Name)
+	case upstream.KindRecord:
+		b := bodyOf[upstream.RecordBody](payload)
+		f.Name, f.State = upstream.Noun(b.Type)+"s", b.Describe()
 	case workload.KindUnbind:
 		f.Name = bodyOf[workload.UnbindBody](payload).Name
 	case workload.KindStarters:

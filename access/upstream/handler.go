@@ -1,0 +1,76 @@
+package upstream
+
+import (
+	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/level"
+	"github.com/creto-systems/creto/ledger/rows"
+	"github.com/creto-systems/creto/ledger/verify"
+	"github.com/creto-systems/creto/meter"
+	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/canon"
+	"github.com/creto-systems/creto/nhi/registry"
+)
+
+// tableUpstreams has a row under each type for which an event was accepted.
+const tableUpstreams ledger.Table = 0xa2
+
+type row struct {
+	Entries []Entry `cbor:"1,keyasint,omitempty"`
+}
+
+// Read returns a tenant's list of one type.
+func Read(v ledger.View, entryType string) List {
+	r, found := rows.Value[row](v, tableUpstreams, []byte(entryType))
+	return List{Entries: r.Entries, Open: !found && (v.Active() < level.Upstreams || ledger.RaisedAt(v, level.Upstreams) != 0)}
+}
+
+// Kinds returns the event kinds of this package.
+func Kinds() []ledger.Kind {
+	check := func(ev *nhi.Event) error {
+		_, err := Decode(ev.Kind, ev.Body)
+		return err
+	}
+	return []ledger.Kind{
+		{Name: KindSet, Since: level.Upstreams, Handler: handler{}, Check: check, InApply: true},
+		{Name: KindRemove, Since: level.Upstreams, Handler: handler{}, Check: check, InApply: true},
+		{Name: KindRecord, Since: level.Upstreams, Handler: handler{}, Check: check, Nodes: true, DiscardRefused: true},
+	}
+}
+
+type handler struct{}
+
+func (handler) Name() string { return "upstream" }
+
+func (handler) Tables() []ledger.Table { return []ledger.Table{tableUpstreams} }
+
+func (handler) Expire(ledger.View, ledger.Timer, ledger.Stamp) ledger.Decision {
+	return ledger.Decision{}
+}
+
+func (handler) Decide(v ledger.View, ev *ledger.Event, _ ledger.Stamp) ledger.Decision {
+	byNode := ev.SignerSystem && ev.Signer.Type == registry.Node && ev.Signer.Role == registry.RoleVoter
+	if ev.Kind == KindRecord && !byNode || ev.Kind != KindRecord && !ledger.ByTenantAdmin(v, ev) {
+		return ledger.Decision{Outcome: verify.OutcomeUnauthorized}
+	}
+	body, err := Decode(ev.Kind, ev.Body)
+	if err != nil {
+		return meter.Refuse(verify.OutcomeInvalid, "the body is invalid")
+	}
+	old := Read(v, body.entryType())
+	switch b := body.(type) {
+	case *RemoveBody:
+		if _, ok := old.Get(b.Name); !ok {
+			return meter.Refuse(verify.OutcomeNotFound, "the ledger has no such provider or MCP server")
+		}
+	case *RecordBody:
+		if b.Upgrade && !old.Open || !old.Open && old.Matches(b.Entries) {
+			return meter.Refuse(verify.OutcomeConflict, "the list is already recorded")
+		}
+	}
+	next := row{Entries: body.applyTo(old.Entries)}
+	value, err := canon.Marshal(next)
+	if err != nil || len(value) > canon.MaxBytes || len(next.Entries) > maxEntries {
+		return meter.Refuse(verify.OutcomeInvalid, "the list is full; remove a provider or an MCP server")
+	}
+	return ledger.Decision{Writes: []ledger.Write{{Table: tableUpstreams, Key: []byte(body.entryType()), Value: value}}}
+}
