@@ -19,6 +19,7 @@ import (
 	"github.com/creto-systems/creto/oversight/kind"
 	"github.com/creto-systems/creto/oversight/origin"
 	"github.com/creto-systems/creto/oversight/owned"
+	"github.com/creto-systems/creto/oversight/tooldef"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	"github.com/creto-systems/creto/sandbox/runapi"
 )
@@ -38,6 +39,7 @@ type approvalPage struct {
 	Totals      []display.Total
 	History     approvalapi.History
 	Always      []*kind.StandingBody // what the owner can always allow
+	Tool        *toolCard
 	EditsPolicy bool
 	Editable    string
 	Ballot      string
@@ -85,6 +87,9 @@ func (p *approvalPage) Erased() bool { return p.Detail.GetArgumentsErased() }
 // References returns the agent's memory references, without those that declare units or an origin.
 func (p *approvalPage) References() []string {
 	_, others := origin.Split(p.Detail.GetMemory())
+	if p.Tool != nil {
+		_, others = tooldef.Split(others)
+	}
 	return slices.DeleteFunc(slices.Clone(others), func(s string) bool { return strings.HasPrefix(s, display.UnitReference) })
 }
 
@@ -187,6 +192,7 @@ func (c *Console) showApproval(r *request) error {
 				p.Requested = c.readRequestedBudget(state, p.Approval)
 				return nil
 			}
+			p.Tool = newToolCard(state.Tool(p.Approval, r.requestsOf()))
 			p.History = state.History(p.Approval, r.requestsOf())
 		}
 		return nil

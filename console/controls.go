@@ -40,6 +40,9 @@ type alwaysGrant struct {
 	Suspended bool // by a restore
 }
 
+// DefinitionCode names the definition of an MCP tool that the grant covers, or is "".
+func (g alwaysGrant) DefinitionCode() string { return definitionCode(g.Definition) }
+
 // addAlways lists a page of a member's own grants, or of everybody's if member is zero.
 func (p *controlsPage) addAlways(state *approvalapi.State, member nhi.ID, skip int) {
 	p.StandingGrants = slices.DeleteFunc(p.StandingGrants, (*cretov1.StandingGrant).GetAlways)

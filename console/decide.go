@@ -136,13 +136,7 @@ func (c *Console) decideOne(r *request) error {
 	}
 	notice := decisionNotices[body.Choice]
 	for _, grant := range grants {
-		var addenda []nhi.Addendum
-		if grant.Command != "" {
-			command, digest := approvalapi.NewAddendum([]byte(grant.Command))
-			grant.SetCommandDigest(digest)
-			addenda = append(addenda, command)
-		}
-		if _, err := c.commit(r, grant, addenda...); err != nil {
+		if _, err := c.commit(r, grant.body, grant.addenda...); err != nil {
 			return failure(http.StatusConflict, "You confirmed this call, but it is not always allowed. %s", explain(err).Message)
 		}
 		notice = "You confirmed this call, and always allow it. You can revoke that under Agents, in Kill switches and grants."
@@ -150,20 +144,31 @@ func (c *Console) decideOne(r *request) error {
 	return c.done(r, RequestPath(r.Tenant, id), notice)
 }
 
+// offeredGrant is an event that always allows a command or a tool.
+type offeredGrant struct {
+	command string // as the form names it
+	body    *kind.StandingBody
+	addenda []nhi.Addendum
+}
+
 // alwaysFromForm returns the grants that the fields "always" name. They must be those that the request
 // offers now. A session signs them, because a passkey would need a prompt for each.
-func (c *Console) alwaysFromForm(r *request, id uint64, choice kind.Choice) (grants []*kind.StandingBody, err error) {
+func (c *Console) alwaysFromForm(r *request, id uint64, choice kind.Choice) (grants []offeredGrant, err error) {
 	if !r.PostForm.Has("always") {
 		return nil, nil
 	}
 	err = c.cfg.Approvals.Current(r.Context(), r.Tenant, func(state *approvalapi.State) error {
 		state.TakeTurns(r.Context(), r.Human)
 		if a, ok := oversight.GetApproval(state.View, id); ok && a.Owner == r.Human {
-			grants = state.AlwaysOffer(a)
+			for _, body := range state.AlwaysOffer(a) {
+				grant := offeredGrant{command: body.Command, body: body}
+				grant.addenda = state.BindAlways(a, body)
+				grants = append(grants, grant)
+			}
 		}
 		return nil
 	})
-	shown := slices.EqualFunc(grants, r.PostForm["always"], func(g *kind.StandingBody, command string) bool { return g.Command == command })
+	shown := slices.EqualFunc(grants, r.PostForm["always"], func(g offeredGrant, command string) bool { return g.command == command })
 	if err == nil && (!shown || choice != kind.Approve || r.PostForm.Has(passkeyField)) {
 		err = failure(http.StatusConflict, "What you can always allow has changed. Reload the page.")
 	}

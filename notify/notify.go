@@ -115,6 +115,8 @@ func (s *Service) Send(ctx context.Context, d *outbox.Delivery) (report outbox.R
 			unusable = n.describeControl(state, e)
 		} else if d.Message.Topic == topicChange {
 			n.describeChange(state, e, s.cfg.Approvals.ChangeURL(d.Tenant, d.Message.Subject))
+		} else if d.Message.Topic == topicTools {
+			unusable = n.describeTools(state, e)
 		} else if d.Message.Topic == topicPrices {
 			unusable = n.describePrices(state, e, s.pageURL(d.Tenant, "/prices"))
 		} else if d.Message.Topic == topicBlocked {
@@ -148,7 +150,7 @@ func (s *Service) Send(ctx context.Context, d *outbox.Delivery) (report outbox.R
 
 // onlyByMail reports whether a topic is for e-mail channels alone.
 func onlyByMail(topic string) bool {
-	return slices.Contains([]string{topicControl, topicChange, topicPrices, topicBlocked, topicInvitation}, topic)
+	return slices.Contains([]string{topicControl, topicTools, topicChange, topicPrices, topicBlocked, topicInvitation}, topic)
 }
 
 // pageURL returns the address of a tenant's page in the console, or only its path if the origin is unknown.

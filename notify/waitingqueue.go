@@ -11,6 +11,7 @@ import (
 	meterkind "github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi/canon"
 	"github.com/creto-systems/creto/notify/channel"
+	"github.com/creto-systems/creto/oversight/toolcatalog"
 )
 
 // The code in this file runs in Apply. Changing its results requires a new feature level.
@@ -53,6 +54,8 @@ func (h waitingHandler) Expire(v ledger.View, t ledger.Timer, at ledger.Stamp) l
 	switch {
 	case t.Name != h.timer(0, nil, false).Name:
 		return h.Handler.Expire(v, t, at)
+	case t.Ref[0] == toolsPrefix:
+		return queueTools(v, t.Ref, at.Time)
 	case t.Ref[0] == pricesPrefix:
 		return queuePrices(v, t.Ref, at.Time)
 	}
@@ -79,6 +82,8 @@ func (w waitingWatcher) After(v ledger.View, e ledger.Effect) ledger.Decision {
 		w.handler.noteRefusal(v, e, &d)
 	} else if e.Leaf.Outcome.Code.Accepted() {
 		switch e.Leaf.Kind {
+		case toolcatalog.Kind:
+			w.handler.noteTools(v, e, &d)
 		case meterkind.BookPropose, meterkind.BookStore, meterkind.BookActivate, meterkind.BookMark:
 			w.handler.notePrices(v, e, &d)
 		}

@@ -164,7 +164,7 @@ func (o *Oversight) requestBudget(v ledger.View, ev *ledger.Event, b *kind.Budge
 	if v.Active() >= level.TeamMoves { // for EndBudgetRequests
 		replaced.Writes = append(replaced.Writes, ledger.Write{Table: TableByAgent, Key: agentKey(b.Raise.Account, v.NextIndex())})
 	}
-	d := o.openRequest(v, r, replaced.Writes, nil, min(b.Raise.Until-at, r.Chains[0].Steps[0].Timeout+r.Chains[0].Steps[1].Timeout), at)
+	d := o.openRequest(v, r, replaced.Writes, findings{}, min(b.Raise.Until-at, r.Chains[0].Steps[0].Timeout+r.Chains[0].Steps[1].Timeout), at)
 	d.Timers, d.Leaves = append(d.Timers, replaced.Timers...), append(d.Leaves, replaced.Leaves...)
 	return d
 }

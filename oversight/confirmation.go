@@ -60,7 +60,7 @@ func (r *request) promptable() bool {
 // decideAlways records an owner's confirmation in advance.
 func decideAlways(v ledger.View, by *people.Actor, b *kind.StandingBody, at int64) ledger.Decision {
 	grants := usableGrants(v, by.ID)
-	same := slices.IndexFunc(grants, func(g *StandingGrant) bool { return g.Terms.Operation == b.Operation && g.Terms.Command == b.Command })
+	same := slices.IndexFunc(grants, func(g *StandingGrant) bool { return g.repeats(v, b) })
 	switch {
 	case !by.IsHuman() || by.Assurance < kind.AssuranceSession || b.Agent != by.ID:
 		return refuse(verify.OutcomeUnauthorized, kind.Refusal{
@@ -73,7 +73,7 @@ func decideAlways(v ledger.View, by *people.Actor, b *kind.StandingBody, at int6
 			Reason: kind.ReasonTooMany, Hint: fmt.Sprintf("a person can always allow at most %d commands and tools; revoke some", MaxAlwaysGrants),
 		})
 	}
-	g := StandingGrant{ID: v.NextIndex(), Human: by.ID, Assurance: by.Assurance, Passkey: by.Passkey, Terms: *b, End: at}
+	g := StandingGrant{ID: v.NextIndex(), Human: by.ID, Assurance: by.Assurance, Passkey: by.Passkey, Terms: *b, End: at, Definition: definitionOf(v, b)}
 	g.Terms.By = kind.Actor{}
 	return ledger.Decision{Writes: g.writes()}
 }
@@ -124,7 +124,7 @@ func (q *Question) commandOf(g *StandingGrant) string {
 // applyAlways confirms a new request with the edge's result of matchingAlways.
 func (r *request) applyAlways(v ledger.View, matched []uint64, at int64) {
 	for _, g := range usableGrants(v, r.Owner) {
-		if r.status.State == kind.StatePending && g.Terms.Always && slices.Contains(matched, g.ID) && mayDecide(v, r.Owner) {
+		if r.status.State == kind.StatePending && g.Terms.Always && slices.Contains(matched, g.ID) && g.coversDefinition(v, r.definition) && mayDecide(v, r.Owner) {
 			r.useGrant(v, g, at)
 		}
 	}

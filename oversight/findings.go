@@ -26,6 +26,8 @@ type findings struct {
 	Counted bool `cbor:"5,keyasint,omitzero"` // a claim relies on its request's shares; from level.VoidedTotals
 
 	Escape []byte `cbor:"6,keyasint,omitempty"` // from Config.FindEscape
+
+	Definition nhi.Digest `cbor:"9,keyasint,omitzero"` // of an MCP tool; from level.ToolDefinitions
 }
 
 // findingsOf returns an event's findings. Only the edge writes them, so it panics if they are malformed:
@@ -41,7 +43,8 @@ func findingsOf(ev *ledger.Event) (f findings) {
 }
 
 func (f *findings) encode() (string, error) {
-	if len(f.Grants) == 0 && len(f.Totals) == 0 && len(f.Suggestions) == 0 && !f.Hooked && !f.Counted && len(f.Escape) == 0 {
+	if f.Definition == (nhi.Digest{}) &&
+		len(f.Grants) == 0 && len(f.Totals) == 0 && len(f.Suggestions) == 0 && !f.Hooked && !f.Counted && len(f.Escape) == 0 {
 		return "", nil
 	}
 	b := canon.MustMarshal(f)
@@ -77,6 +80,7 @@ type Question struct {
 	plaintext  ledger.Plaintext
 	supersedes uint64     // of a request
 	memory     nhi.Digest // the addendum with the request's references
+	checkpoint nhi.Digest // of a request
 
 	hadSecondPerson bool // a claim's request asked somebody other than the agent's owner
 }
@@ -129,10 +133,14 @@ func (o *Oversight) Evaluate(v ledger.View, ev *nhi.Event, chain *registry.Chain
 	d.Policies = DecidingRules(q.Action, &d)
 	switch {
 	case ev.Kind != kind.Request || d.Outcome != authz.NeedsOversight:
+	case LeftToOwner(&d, chains) && isMCP(q.Action.Operation) && v.Active() >= level.ToolDefinitions: // see findDefinition
 	case LeftToOwner(&d, chains):
 		f.Grants = o.matchingAlways(v, q)
 	case erasable != nil:
 		f.Grants = matchingGrants(v, q.Action, erasable)
+	}
+	if err := q.findDefinition(v, &d, chains, &f); err != nil {
+		return authz.Decision{}, "", err
 	}
 	if ev.Kind == kind.Request && d.Outcome != authz.Deny && v.Active() >= level.Causes {
 		asksOthers := d.Outcome == authz.NeedsOversight && !LeftToOwner(&d, chains)
@@ -182,6 +190,7 @@ func (q *Question) readAction(v ledger.View, p ledger.Plaintext) (erasable []byt
 		q.Action = &b.Action
 		q.supersedes = b.Supersedes
 		q.memory = b.Memory
+		q.checkpoint = b.Checkpoint
 	}
 	switch {
 	case !q.Action.Erasable():

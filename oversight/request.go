@@ -157,12 +157,12 @@ func (o *Oversight) decideRequest(v ledger.View, ev *ledger.Event, at ledger.Sta
 		r.PolicyIndex = index
 	}
 	writes = append(writes, r.bindKey(v, b, v.NextIndex())...)
-	return r.withCauses(v, o.openRequest(v, r, writes, findingsOf(ev).Grants, b.TTL, at.Time))
+	return r.withCauses(v, o.openRequest(v, r, writes, findingsOf(ev), b.TTL, at.Time))
 }
 
 // openRequest stores a request whose chains are frozen, and asks its approvers. A ttl of 0 lets the
 // chains decide its lifetime.
-func (o *Oversight) openRequest(v ledger.View, r *requestRow, writes []ledger.Write, grants []uint64, ttl, at int64) ledger.Decision {
+func (o *Oversight) openRequest(v ledger.View, r *requestRow, writes []ledger.Write, f findings, ttl, at int64) ledger.Decision {
 	id := v.NextIndex()
 	s := &statusRow{State: kind.StatePending, Since: at, Steps: make([]stepRow, len(r.Chains)), Leases: []uint64{}}
 	var end int64
@@ -200,7 +200,7 @@ func (o *Oversight) openRequest(v ledger.View, r *requestRow, writes []ledger.Wr
 	}
 
 	r.Request = r.statementDigest(v, id)
-	req := &request{id: id, requestRow: *r, status: *s, was: *s}
+	req := &request{id: id, requestRow: *r, status: *s, was: *s, definition: f.Definition}
 	req.writes = append(writes,
 		ledger.Write{Table: TableRequest, Key: requestKey(id), Value: canon.MustMarshal(r)},
 		ledger.Write{Table: TableStatus, Key: requestKey(id), Value: canon.MustMarshal(s)},
@@ -217,7 +217,7 @@ func (o *Oversight) openRequest(v ledger.View, r *requestRow, writes []ledger.Wr
 		req.timers = append(req.timers, stepTimer(id, i, s.Steps[i].Deadline))
 	}
 	if v.Active() >= level.Oversight {
-		if req.applyStandingGrants(v, grants, at); req.status.State == kind.StatePending {
+		if req.applyStandingGrants(v, f.Grants, at); req.status.State == kind.StatePending {
 			req.askAll(v, at)
 		}
 	}

@@ -25,6 +25,8 @@ type request struct {
 	notices []Notice
 
 	earlier []ledger.Write // of the same decision, for other requests
+
+	definition nhi.Digest // of its MCP tool; set only while the request opens
 }
 
 type vote struct {

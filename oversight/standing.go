@@ -33,6 +33,11 @@ type StandingGrant struct {
 	End       int64             `cbor:"6,keyasint"` // with Terms.Always, when it was made
 	Used      uint32            `cbor:"7,keyasint"`
 	Revoked   uint64            `cbor:"8,keyasint,omitzero"` // index of the revocation
+
+	// From level.ToolDefinitions, a grant for an MCP tool covers one definition.
+
+	Definition nhi.Digest `cbor:"9,keyasint,omitzero"`
+	BoundBy    uint64     `cbor:"10,keyasint,omitzero"` // the request that had it, unless Terms do
 }
 
 // GetStandingGrant returns a standing grant, even one that has ended.
@@ -156,12 +161,15 @@ func (r *request) applyStandingGrants(v ledger.View, matched []uint64, at int64)
 			!r.asks(v, g.Human) || g.Assurance < r.minimum(v, g.Human) || !g.Terms.Matches(&r.Action) && !(r.Action.Erasable() && slices.Contains(matched, g.ID)) {
 			continue
 		}
-		r.useGrant(v, g, at)
+		if g.coversDefinition(v, r.definition) {
+			r.useGrant(v, g, at)
+		}
 	}
 }
 
 func (r *request) useGrant(v ledger.View, g *StandingGrant, at int64) {
 	g.Used++
+	g.bind(r)
 	r.writes = append(r.writes, g.writes()...)
 	row := voteRow{Choice: kind.Approve, Index: g.ID, Time: at, Cast: true, Assurance: g.Assurance, Passkey: g.Passkey, Standing: true}
 	r.recordMemberships(v, g.Human, &row)

@@ -40,6 +40,7 @@ func (h mcpHost) newGateway(ctx context.Context, conn grpc.ClientConnInterface, 
 	o := mcpgateway.Options{
 		Cluster: retryingConn{conn}, Tenant: s.cfg.MCP.Tenant, Timeout: mcpTimeout, Drain: mcpDrain,
 		Log: s.log.With("component", "mcp"), Origin: s.consoleOrigin(), Peers: h, Tokens: tokens,
+		RecordTools:     newToolService(s).RecordTools,
 		OpenClientToken: func(text string) (token, server string) { return signIn.OpenClientToken(s.cfg.MCP.Tenant, text) },
 		ConnectionsURL:  s.consoleOrigin() + console.ConnectionsPath(s.cfg.MCP.Tenant),
 		SetAliases:      s.domains.Escapes.SetAliases,

@@ -8,6 +8,7 @@ import (
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
 	oversight "github.com/creto-systems/creto/oversight/kind"
+	"github.com/creto-systems/creto/oversight/toolcatalog"
 	sandbox "github.com/creto-systems/creto/sandbox/kind"
 )
 
@@ -81,6 +82,7 @@ var rules = []rule{
 	{[]string{oversight.BudgetRequest}, reasons, aboutBudgetRequest, 0},
 	{[]string{oversight.Stop}, reasons, field(func(b *oversight.StopBody) nhi.ID { return b.Agent }), people | agents},
 	{[]string{oversight.Standing}, "Commands that are always allowed", field(func(b *oversight.StandingBody) nhi.ID { return b.Agent }), people | agents},
+	{[]string{toolcatalog.Kind}, "Definitions of MCP tools", withBody(func(s *subject, _ event, b *toolcatalog.Body) bool { return s.hasAny(b.Agent, b.Person) }), people | agents},
 	{[]string{sandbox.Claim, sandbox.Create, sandbox.Extend, sandbox.Kill}, runs, aboutWork, 0},
 	{[]string{sandbox.Report}, runs, withBody(func(s *subject, _ event, b *sandbox.ReportBody) bool { return aboutEarlierWork(s, b.Claim) }), anybody},
 	{[]string{messaging.Send}, "Messages", withBody(func(s *subject, e event, b *messaging.SendBody) bool { return s.has[b.To] || aboutWork(s, e) }), 0},

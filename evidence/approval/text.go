@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/creto-systems/creto/oversight/kind"
+	"github.com/creto-systems/creto/oversight/tooldef"
 )
 
 // lines builds aligned lines of text. Anything that a user wrote is quoted or is canonical JSON, so
@@ -425,6 +426,9 @@ func (t *Text) String() string {
 }
 
 func (g *Standing) String() string {
+	if digest, ok := tooldef.OfGrantCommand(g.Command); ok {
+		return fmt.Sprintf("%s with the definition %x, always, for the owner's agents", g.Operation, digest)
+	}
 	switch _, erasable := (&kind.StandingBody{Command: g.Command}).CommandDigest(); {
 	case erasable:
 		return "a command of " + g.Operation + " that is not in this file, always, for the owner's agents"

@@ -95,6 +95,7 @@ var table = map[string]Row{
 	"oversight.stop":           {Recorded: 7, Confirmable: 4, Confirmed: Directly, Exempt: ByBody},
 	"policy.publish":           {Recorded: 7, State: true, Mailed: 7, Confirmable: 4, Confirmed: Directly},
 	"supervision.gap":          {Exempt: Always},
+	"supervision.tools":        {Recorded: 9, Mailed: 9, Exempt: Always},
 	"team.managers":            {Recorded: 7, Confirmable: 5, Confirmed: Directly, Exempt: Always},
 	"team.set":                 {Recorded: 7, State: true, Mailed: 7, Confirmable: 6, Confirmed: Directly, Exempt: ByBody},
 

@@ -53,7 +53,7 @@ system.kek.rotated system.lease.expired system.message.expired system.pruned sys
 system.recovered system.restored system.sandbox.allocated system.sandbox.expired system.sandbox.gap
 system.sandbox.node_lost system.sandbox.run system.skipped system.skipped.signed system.tenant.restored
 system.time system.time.tainted system.update.accepted system.update.enrolled system.version time.anchor
-time.clear time.dissent token.create usage usage.external usage.import workload.exchange workload.job
+supervision.tools time.clear time.dissent token.create usage usage.external usage.import workload.exchange workload.job
 `
 
 func TestEveryKindIsClassified(t *testing.T) {

@@ -91,6 +91,9 @@ func resultError(name string, r *cretov1.Result) error {
 	case cretov1.Result_STATE_CONFLICT:
 		return &Refusal{Outcome: verify.OutcomeConflict, Refusal: kind.Refusal{Reason: "conflict", Hint: "the key or execution ID was used for something else"}}
 	case cretov1.Result_STATE_INVALID:
+		if needsDefinition(r.GetReason()) {
+			return errNeedsDefinition
+		}
 		return status.Error(codes.InvalidArgument, r.GetReason())
 	}
 	return errNotRecorded

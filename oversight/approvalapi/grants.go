@@ -29,10 +29,11 @@ func (s *State) AlwaysOffer(a *oversight.Approval) (grants []*kind.StandingBody)
 		needed = s.neededCommands(a, arguments, call.Commands)
 	}
 	held := oversight.StandingGrants(s.View, a.Owner, 2*oversight.MaxAlwaysGrants)
+	definition := s.grantDefinition(a)
 	for _, command := range needed {
 		if !slices.ContainsFunc(held, func(g *oversight.StandingGrant) bool {
 			_, suspended := g.SuspendedBy(s.View)
-			return g.Terms.Always && !suspended && g.Terms.Operation == a.Action.Operation && s.CommandOf(g) == command
+			return g.Terms.Always && !suspended && g.Terms.Operation == a.Action.Operation && g.Definition == definition && s.CommandOf(g) == command
 		}) {
 			grants = append(grants, &kind.StandingBody{Agent: a.Owner, Operation: a.Action.Operation, Always: true, Command: command})
 		}
@@ -42,6 +43,9 @@ func (s *State) AlwaysOffer(a *oversight.Approval) (grants []*kind.StandingBody)
 
 // CommandOf returns the command that a grant always allows. It is empty only for a whole tool.
 func (s *State) CommandOf(g *oversight.StandingGrant) string {
+	if g.Definition != (nhi.Digest{}) {
+		return ""
+	}
 	if digest, erasable := g.Terms.CommandDigest(); erasable {
 		return cmp.Or(s.text(g.ID, digest), "(erased)")
 	}

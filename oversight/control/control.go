@@ -26,6 +26,7 @@ const (
 	KindPerson     = "access.person"
 	KindSCIMMember = "access.scim_member"
 	KindGap        = "supervision.gap"
+	KindTools      = "supervision.tools"
 	KindRestored   = "system.tenant.restored"
 	KindVoid       = "system.void"
 )
@@ -73,7 +74,7 @@ type Facts struct {
 
 	Operation  string       `cbor:"8,keyasint,omitempty"`
 	Resource   string       `cbor:"9,keyasint,omitempty"`
-	Parameters string       `cbor:"10,keyasint,omitempty"` // what a budget request asks for, in words
+	Parameters string       `cbor:"10,keyasint,omitempty"` // in words: what a budget request asks for, or a KindTools
 	Rules      []string     `cbor:"11,keyasint,omitempty"`
 	Causes     []kind.Cause `cbor:"12,keyasint,omitempty"`
 	Votes      []Vote       `cbor:"13,keyasint,omitempty"`

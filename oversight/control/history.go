@@ -84,6 +84,8 @@ func (h *History) Add(l *Link, f *Facts, payload []byte) (c Change, err error) {
 		for _, group := range f.Groups {
 			h.teamsByGroup[group]++
 		}
+	case KindTools:
+		c.Text = f.Parameters
 	case KindSignIn:
 		c = signInChange(h.signIn, f)
 		h.signIn = f
@@ -233,7 +235,7 @@ var phrases = map[string]string{
 
 // IsConfiguration reports whether events of a kind can belong to the chain Configuration.
 func IsConfiguration(kindName string) bool {
-	return phrases[kindName] != "" || slices.Contains(StateKinds, kindName)
+	return phrases[kindName] != "" || kindName == KindTools || slices.Contains(StateKinds, kindName)
 }
 
 func (h *History) otherChange(kindName string, f *Facts) string {

@@ -49,6 +49,8 @@ func Author(kindName, signer string) string {
 	switch {
 	case kindName == KindPerson, kindName == KindSCIMMember, kindName == "system.access.unconfirmed":
 		return "the identity provider"
+	case kindName == KindTools:
+		return "the MCP gateway"
 	case IsSignIn(kindName):
 		return "a sign-in"
 	}

@@ -59,7 +59,7 @@ func (g *gate) authorize(ctx context.Context, c *call) (*execution, error) {
 	if g.SandboxRun != 0 {
 		conversation = fmt.Sprint("run-", g.SandboxRun)
 	}
-	permission, err := g.checker.Authorize(ctx, toolcheck.Call{
+	permission, err := g.authorizeDefinition(ctx, c, toolcheck.Call{
 		Conversation: conversation,
 		Operation:    operation, Arguments: c.params["arguments"], WithToken: g.CallTokens,
 		Wait: g.Wait, StartWithin: max(g.Wait-runAllowance, minStartWindow),

@@ -3,7 +3,8 @@
 // The gate relays JSON-RPC messages instead of running an MCP session with each side. The client
 // and the server therefore negotiate versions and capabilities with each other, and methods that
 // the gate does not know keep working. Only tools/call and its cancellation are intercepted,
-// and the tasks that calls start are observed. Most other methods are refused while the agent is stopped.
+// and lists of tools and the tasks that calls start are observed.
+// Most other methods are refused while the agent is stopped.
 package mcpgate
 
 import (
@@ -25,6 +26,7 @@ import (
 	"github.com/creto-systems/creto/internal/lazy/regexp"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/oversight/toolcheck"
+	"github.com/creto-systems/creto/oversight/tooldef"
 )
 
 // maxCalls limits the tool calls in progress, and separately the suspended ones and the known tasks.
@@ -51,6 +53,8 @@ type Config struct {
 	Tenant  nhi.ID
 	// Name identifies the server in policies and usage. It must pass CheckName.
 	Name string
+	// Server is what approvals and grants cover, with the definition of each tool.
+	Server tooldef.Server
 	// StateDir stores the idempotency keys of calls that wait for approval.
 	StateDir string
 	// SandboxRun is the run that makes the calls, or 0. Nobody else continues a run's requests.
@@ -89,6 +93,7 @@ type gate struct {
 	Config
 	client, server mcp.Connection
 	checker        *toolcheck.Checker
+	definitions    *definitions
 	setAgent       sync.Once
 	lastStatus     atomic.Pointer[agentStatus]
 	// closing is done once the client has disconnected or the gate is stopping.
@@ -106,8 +111,11 @@ type gate struct {
 // Run relays messages until either side disconnects or ctx ends. It closes both connections.
 func Run(ctx context.Context, cfg Config, client, server mcp.Transport) (err error) {
 	g := &gate{
-		Config: cfg, checker: &toolcheck.Checker{Cluster: cfg.Cluster, Tenant: cfg.Tenant, StateDir: cfg.StateDir, Timeout: cfg.Timeout, Logf: cfg.Logf},
-		calls: map[jsonrpc.ID]*call{}, awaitsInput: map[string]*execution{}, awaitsAuthorization: map[string]*execution{},
+		Config: cfg, checker: &toolcheck.Checker{
+			Cluster: definitionSender{cfg.Cluster, cfg.Server}, Tenant: cfg.Tenant, StateDir: cfg.StateDir, Timeout: cfg.Timeout, Logf: cfg.Logf,
+		},
+		definitions: &definitions{server: cfg.Server, tools: map[string]definition{}, listings: map[jsonrpc.ID]listing{}},
+		calls:       map[jsonrpc.ID]*call{}, awaitsInput: map[string]*execution{}, awaitsAuthorization: map[string]*execution{},
 		tasks: map[string]*task{}, taskQueries: map[jsonrpc.ID]taskQuery{},
 	}
 	if err := toolcheck.PrepareStateDir(cfg.StateDir); err != nil {
@@ -192,7 +200,7 @@ func (g *gate) readServer(ctx context.Context) error {
 		}
 		switch msg := msg.(type) {
 		case *jsonrpc.Response:
-			if g.deliver(ctx, msg) {
+			if g.deliver(ctx, msg) || g.definitions.observe(msg) {
 				continue
 			}
 			g.observeTaskResponse(ctx, msg)
@@ -201,6 +209,8 @@ func (g *gate) readServer(ctx context.Context) error {
 				continue
 			}
 			switch msg.Method {
+			case "notifications/tools/list_changed":
+				g.definitions.expire()
 			case "notifications/progress":
 				g.raiseProgress(msg)
 			case "notifications/tasks", "notifications/tasks/status":
@@ -242,6 +252,9 @@ func (g *gate) intercept(ctx context.Context, req *jsonrpc.Request) bool {
 		c.cancel(cancellation{req})
 	case req.IsCall() && strings.HasPrefix(req.Method, "tasks/"):
 		g.noteTaskQuery(req)
+		return false
+	case req.IsCall() && req.Method == "tools/list":
+		g.definitions.expect(req.ID, listing{firstPage: ParseObject(req.Params).Text("cursor") == ""})
 		return false
 	case !strings.EqualFold(req.Method, "tools/call"):
 		return false

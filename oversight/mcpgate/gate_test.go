@@ -27,6 +27,8 @@ type fakeCluster struct {
 	stopped   bool
 	statusErr error // of FilterOperations
 
+	needsDefinitions bool
+
 	mu     sync.Mutex
 	writes []string
 }
@@ -52,6 +54,9 @@ func (f *fakeCluster) Invoke(ctx context.Context, _ string, req, resp any, _ ...
 	case *cretov1.GetBudgetRequest:
 		answer = &cretov1.GetBudgetResponse{Account: "A"}
 	case *cretov1.RequestApprovalRequest:
+		if err := f.askForDefinition(req); err != nil {
+			return err
+		}
 		if f.edit != "" && req.GetSupersedes() == 0 {
 			d := detail()
 			d.Outcome, d.SuggestedParameters = "edited", f.edit

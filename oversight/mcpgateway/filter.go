@@ -24,6 +24,7 @@ type filter struct {
 	mcp.Connection
 	callers *callers
 	server  *ServerConfig
+	record  toolRecorder
 
 	stop     context.CancelFunc
 	closed   <-chan struct{}
@@ -41,9 +42,9 @@ type forwarded struct {
 	caller *caller
 }
 
-func newFilter(ctx context.Context, upstream mcp.Connection, c *callers, server *ServerConfig) *filter {
+func newFilter(ctx context.Context, upstream mcp.Connection, c *callers, server *ServerConfig, record toolRecorder) *filter {
 	f := &filter{
-		Connection: upstream, callers: c, server: server,
+		Connection: upstream, callers: c, server: server, record: record,
 		messages: make(chan jsonrpc.Message), failed: make(chan struct{}), requests: map[jsonrpc.ID]forwarded{},
 	}
 	ctx, f.stop = context.WithCancel(ctx)
@@ -219,6 +220,8 @@ func (f *filter) fromServer(ctx context.Context, msg jsonrpc.Message) bool {
 	case "tools/list":
 		if err := f.hideTools(ctx, req.caller, resp); err != nil {
 			*resp = *errorResponse(resp.ID, jsonrpc.CodeInternalError, err.Error())
+		} else {
+			f.record(ctx, req.caller, resp.Result)
 		}
 	case "tools/call":
 		if id := mcpgate.TaskID(mcpgate.ParseObject(resp.Result)); id != "" {

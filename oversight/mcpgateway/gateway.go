@@ -28,6 +28,7 @@ import (
 	"github.com/creto-systems/creto/internal/outproxy"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/oversight/toolcheck"
+	"github.com/creto-systems/creto/oversight/tooldef"
 )
 
 // abandonedAfter is how long a session must be idle before another caller's can replace it.
@@ -56,6 +57,8 @@ type Options struct {
 	Peers          Peers
 	// OpenClientToken returns the agent's token in an MCP client's token, and the server that it is for.
 	OpenClientToken func(text string) (token, server string)
+	// RecordTools puts the new and changed definitions of a listing in the log.
+	RecordTools func(context.Context, nhi.ID, *tooldef.Listing) error
 	// ConnectionsURL is the console's page on which a person accepts an agent.
 	ConnectionsURL string
 	// SetAliases is told, before a configuration applies, the other names of each server that has several.

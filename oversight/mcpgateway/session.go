@@ -94,12 +94,13 @@ func (g *Gateway) startSession(c *caller, server *ServerConfig, stateless bool) 
 		defer g.remove(s)
 		var watcher sync.WaitGroup
 		watcher.Go(func() { s.endWhenIdle(config.IdleTimeout) })
-		f := newFilter(ctx, upstream, &s.callers, server)
+		tools := server.ToolServer()
+		f := newFilter(ctx, upstream, &s.callers, server, g.toolRecorder(server.Name, tools))
 		err := mcpgate.Run(ctx, mcpgate.Config{
 			Cluster: &s.callers, Tenant: g.Tenant, Name: server.Name, StateDir: filepath.Join(g.stateDir, c.account),
 			Wait: config.Wait, Timeout: g.Timeout, Drain: g.drainTime, Logf: logf,
 			RequestContext: withOrigin, Ready: keys.ready, Disconnected: s.disconnected, CallTokens: server.Auth == authCreto,
-			SandboxRun: c.run,
+			SandboxRun: c.run, Server: tools,
 		}, connected{s}, connected{f})
 		if err != nil {
 			s.log.Warn("session failed", "err", err)

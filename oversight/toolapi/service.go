@@ -42,10 +42,12 @@ type Service struct {
 	cretov1.UnsafeSupervisionServiceServer
 	cfg    Config
 	recent recentGaps
+
+	recording chan struct{} // full while RecordTools commits
 }
 
 // New returns the service.
-func New(cfg Config) *Service { return &Service{cfg: cfg} }
+func New(cfg Config) *Service { return &Service{cfg: cfg, recording: make(chan struct{}, 1)} }
 
 // PrepareApproval implements cretov1.ToolServiceServer.
 func (s *Service) PrepareApproval(ctx context.Context, req *cretov1.PrepareApprovalRequest) (*cretov1.PrepareApprovalResponse, error) {

@@ -534,7 +534,7 @@ func TestEveryKindIsAdministrativeOrDelegable(t *testing.T) {
 		sandbox.budget sandbox.claim sandbox.create sandbox.extend sandbox.kill`)
 	onlyNodes := strings.Fields(`approval.void attestation.sandbox budget.request expiry.digest inference.reprice sandbox.bind sandbox.node sandbox.offer sandbox.sample sandbox.stop sandbox.token sandbox.usage
 		stripe.batch stripe.entitled stripe.notice stripe.payment stripe.refresh stripe.sent supervision.gap control.statement control.statement.v2
-		change.chunk change.close change.request setup.operator`)
+		change.chunk change.close change.request setup.operator supervision.tools`)
 	for _, k := range newOffice(t, level.Access).Log.Kinds() {
 		acceptsNoDelegation := strings.HasPrefix(k.Name, "team.") || strings.HasPrefix(k.Name, "restore.") || slices.Contains([]string{"inference.reconcile", meter.RenameAccount, meter.Release, meter.Renumber, "setup.run", "change.accept", "change.part", "change.second", "change.settings", "setup.emergency", "sandbox.template.budget"}, k.Name)
 		if k.System || slices.Contains(onlyNodes, k.Name) || acceptsNoDelegation {

@@ -40,6 +40,7 @@ import (
 	"github.com/creto-systems/creto/oversight/gap"
 	"github.com/creto-systems/creto/oversight/origin"
 	"github.com/creto-systems/creto/oversight/restorereview"
+	"github.com/creto-systems/creto/oversight/toolcatalog"
 	"github.com/creto-systems/creto/oversight/toolinput"
 	"github.com/creto-systems/creto/oversight/twoadmins"
 	"github.com/creto-systems/creto/sandbox"
@@ -121,6 +122,7 @@ func (d *Domains) Kinds() []ledger.Kind {
 		workload.Kinds(),
 		withErasure(subaccount.Kinds()),
 		gap.Kinds(),
+		toolcatalog.Kinds(),
 		d.Outbox.Wrap(controlRecord),
 		setuprun.Kinds(),
 		d.Outbox.Wrap(changeRequests),

@@ -79,6 +79,7 @@ var rightsTable = map[string]rightsRow{
 	"workload.exchange":    {nobody, `{"name":"bound","index":$BINDING,"token":$DIGEST}`},
 	"workload.job":         {nobody, `{"name":"bound","agent":$SPARE,"token":$DIGEST,"claims":$DIGEST}`},
 	"supervision.gap":      {nobody, `{"agent":$SPARE,"type":"hook_missing"}`},
+	"supervision.tools":    {nobody, `{"name":"wiki","address":"https://wiki.example.com","server":$DIGEST,"agent":$SPARE,"tools":[{"name":"search","content":$DIGEST}]}`},
 	"control.statement":    {nobody, `{}`},
 	"control.statement.v2": {nobody, `{}`},
 	"setup.operator":       {nobody, `{"human":$TEAM,"instance":"0102030405060708"}`},

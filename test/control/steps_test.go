@@ -101,6 +101,7 @@ func TestEveryKindHasAGeneratorOrAReason(t *testing.T) {
 	for _, a := range actions {
 		ofRun = append(ofRun, a.kinds...)
 	}
+	ofRun = append(ofRun, control.KindTools) // see toolActions
 	for _, a := range companyActions {
 		ofCompany = append(ofCompany, a.kinds...)
 	}

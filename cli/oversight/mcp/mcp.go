@@ -17,6 +17,7 @@ import (
 	"github.com/creto-systems/creto/cli/cmdenv"
 	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/oversight/mcpgate"
+	"github.com/creto-systems/creto/oversight/mcpgateway"
 )
 
 // NewMCPCmd returns the mcp command.
@@ -68,6 +69,7 @@ func run(ctx context.Context, env *cmdenv.Env, cfg mcpgate.Config, command []str
 		cfg.StateDir = filepath.Join(cache, "creto", "mcp")
 	}
 	cfg.Cluster, cfg.Tenant, cfg.Timeout = cluster, tenant, env.Settings.Timeout
+	cfg.Server = (&mcpgateway.ServerConfig{Command: command}).ToolServer()
 	cfg.Logf = func(format string, args ...any) { env.Infof("creto mcp: "+format, args...) }
 
 	server := exec.Command(command[0], command[1:]...)

@@ -24,6 +24,7 @@ import (
 	"github.com/creto-systems/creto/oversight/gap"
 	oversight "github.com/creto-systems/creto/oversight/kind"
 	"github.com/creto-systems/creto/oversight/restorereview"
+	"github.com/creto-systems/creto/oversight/toolcatalog"
 	sandbox "github.com/creto-systems/creto/sandbox/kind"
 )
 
@@ -224,6 +225,8 @@ func newTable() map[string]Kind {
 			OCSF: "record/recorded a job of workload {name}[, started by {starters}]"},
 		gap.Kind: {Body: gap.Body{},
 			OCSF: "record/recorded the supervision gap {type} of {agent}[ in {client}]"},
+		toolcatalog.Kind: {Body: toolcatalog.Body{},
+			OCSF: "record/recorded new or changed tools of the MCP server {name} at {address}"},
 		control.StatementKind: {Body: struct{}{},
 			OCSF: "record/stated the counts of the control record"},
 		control.StatementKindV2: {Body: struct{}{},

@@ -23,6 +23,7 @@ import (
 	"github.com/creto-systems/creto/oversight/control"
 	"github.com/creto-systems/creto/oversight/gap"
 	"github.com/creto-systems/creto/oversight/kind"
+	"github.com/creto-systems/creto/oversight/toolcatalog"
 )
 
 // linked is the facts of one link.
@@ -152,6 +153,9 @@ func changeFacts(v ledger.View, leaf *verify.Leaf, payload []byte) *control.Fact
 	case control.KindSCIMMember:
 		b := bodyOf[access.SCIMMemberBody](payload)
 		f.Subject, f.Name, f.Groups = b.Human, b.Rule, b.Groups
+	case control.KindTools:
+		b := bodyOf[toolcatalog.Body](payload)
+		f.Subject, f.Name, f.Parameters = b.Agent, b.Name, toolcatalog.Sentence(v, b)
 	case outbox.KindSet:
 		f.Name = bodyOf[outbox.SetBody](payload).Name
 	case outbox.KindRemove:
