@@ -35,7 +35,7 @@ func (g *StandingGrant) IsAlwaysFor(operation string, definition nhi.Digest) boo
 
 // repeats reports whether the terms of an owner's new grant add nothing to this one.
 func (g *StandingGrant) repeats(v ledger.View, b *kind.StandingBody) bool {
-	if definition := definitionOf(v, b); definition != (nhi.Digest{}) || b.Command == "" {
+	if definition := definitionOf(v, b); definition != (nhi.Digest{}) || g.Definition != (nhi.Digest{}) {
 		return g.IsAlwaysFor(b.Operation, definition)
 	}
 	return g.Terms.Operation == b.Operation && g.Terms.Command == b.Command

@@ -16,6 +16,7 @@ import (
 	"github.com/creto-systems/creto/oversight/kind"
 	"github.com/creto-systems/creto/oversight/mask/mark"
 	"github.com/creto-systems/creto/oversight/origin"
+	"github.com/creto-systems/creto/oversight/tooldef"
 )
 
 // Bounds of a sentence. It names what it leaves out.
@@ -82,6 +83,9 @@ func Summarize(r Request) Summary {
 	}
 	if from, _ := origin.Split(r.Memory); from.Place() != "" {
 		s.Where = Line(from.Place() + " (as reported by " + from.ClientAndVersion() + ")")
+	}
+	if tool, _ := tooldef.Split(r.Memory); tool.Address != "" {
+		s.Where = Line("the MCP server " + tool.Address + " (as reported by the caller)")
 	}
 	var members object
 	if len(r.Parameters) > 0 && json.Unmarshal(r.Parameters, &members) != nil {

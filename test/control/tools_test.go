@@ -11,6 +11,8 @@ import (
 	"testing"
 	"time"
 
+	access "github.com/creto-systems/creto/access/kind"
+	"github.com/creto-systems/creto/access/signinrule"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/edge"
 	"github.com/creto-systems/creto/ledger/level"
@@ -91,6 +93,9 @@ func newToolRun(t testing.TB) *toolRun {
 	})
 	chain := kind.Chain{Name: "refunds", MaxStanding: int64(kind.MaxTTL), Steps: []kind.Step{{Eligible: []nhi.ID{r.admin.ID}, Approve: 1, Deny: 1, Timeout: int64(time.Minute)}}}
 	r.require(p.Authority, kind.Publish, &kind.PublishBody{Hard: sharedPolicy().Hard, Soft: toolRules, Chains: must(kind.EncodeChains([]kind.Chain{chain}))})
+	rule := signinrule.New(everyone, r.shared[0].id, signinrule.MCPScope(), true)
+	r.require(r.admin, access.Rules, &access.RulesBody{Rules: []access.Rule{rule}})
+	r.signIn = []signInRule{{everyone, r.shared[0], true}}
 	r.require(p.Authority, ledger.KindRoleSet, &ledger.RoleSetBody{ID: r.admin.ID, Roles: roles.SetOf(roles.TenantAdmin, roles.Approver).Roles()})
 	return r
 }
