@@ -41,6 +41,7 @@ import (
 	"github.com/creto-systems/creto/oversight/gap"
 	"github.com/creto-systems/creto/oversight/origin"
 	"github.com/creto-systems/creto/oversight/restorereview"
+	"github.com/creto-systems/creto/oversight/toolcatalog"
 	"github.com/creto-systems/creto/oversight/toolinput"
 	"github.com/creto-systems/creto/oversight/twoadmins"
 	"github.com/creto-systems/creto/sandbox"
@@ -122,6 +123,7 @@ func (d *Domains) Kinds() []ledger.Kind {
 		workload.Kinds(),
 		withErasure(subaccount.Kinds()),
 		gap.Kinds(),
+		toolcatalog.Kinds(),
 		d.Outbox.Wrap(controlRecord),
 		setuprun.Kinds(),
 		upstream.Kinds(),
