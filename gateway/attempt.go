@@ -222,7 +222,7 @@ func (a *attempt) send(ctx context.Context, cred cloudauth.Credential, body []by
 	out, result := a.request.ReadResponse(a.target.responseSource(resp), text, a.ids)
 	a.reportResult(result)
 	out = a.route.WrapResponse(resp, a.withoutSecrets(resp, out, result.Call != nil))
-	a.settlement.Response = a.digest(out)
+	a.settlement.Response, a.interrupted = a.digest(out), a.r.Context().Err() != nil
 	a.settleResult(ctx, result)
 	if result.ProviderFault != "" && a.hasFallback {
 		return a.failedEarly(func() { a.respond(resp, out) })

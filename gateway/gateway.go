@@ -45,6 +45,7 @@ type Gateway struct {
 	callers     callers
 	spares      *spares.Keeper // nil with admission: commit
 	unresolved  unresolvedCache
+	relayed     relayedCalls
 	failures    outage.FailureLog
 	reserving   turn // see attempt.TakeTurn
 	idKey       []byte
@@ -105,6 +106,7 @@ func Start(ctx context.Context, c *Config, log *slog.Logger) (_ *Gateway, err er
 		g.spares = spares.New(g.accounting, g.telemetry.Spare)
 	}
 	g.monitor(running)
+	g.background.Go(func() { g.relayed.sweep(running, g.reportUnchecked, log) })
 	g.listeners.serve(g, g.telemetry.Handler(), &g.health, log)
 	return g, nil
 }
@@ -234,6 +236,7 @@ func (g *Gateway) Close(ctx context.Context) error {
 	g.cancelUpstream()
 	drain, cancel := context.WithTimeout(context.WithoutCancel(ctx), flush)
 	defer cancel()
+	g.relayed.reportDue(drain, g.reportUnchecked, g.log, func(r *relayedResponse) bool { return time.Since(r.relayed) >= minResultWait })
 	for g.requests.Load()+g.accounting.Unsettled() > 0 && ctxtime.Sleep(drain, drainInterval) == nil {
 		g.accounting.Flush()
 	}

@@ -61,6 +61,8 @@ type exchange struct {
 	// unchecked has a supervised agent's tool results until the ledger has confirmed their decisions.
 	unchecked []wire.ToolResult
 	client    toolClient // of a supervised agent; `creto run` gives all but otherClient a hook
+	// interrupted means that the caller left before the end of the response.
+	interrupted bool
 }
 
 // failure is why an attempt gave the caller no response.
@@ -241,7 +243,7 @@ func (g *Gateway) serveCall(x *exchange) *failure {
 		return &failure{Error: e}
 	}
 	x.deadline = time.Now().Add(g.config.Wait)
-	if e = x.findToolResults(); e != nil {
+	if e = x.findToolResults(&g.relayed); e != nil {
 		return &failure{Error: e}
 	}
 	rand.Read(x.salt[:]) // never fails

@@ -127,5 +127,6 @@ func (s *watchedStream) Answering() {
 // Ending comes before the caller can start its next turn.
 func (s *watchedStream) Ending() {
 	s.attempt.stream.stopKeepAlives()
+	s.attempt.interrupted = s.attempt.r.Context().Err() != nil
 	s.attempt.announceSettlement()
 }

@@ -26,6 +26,7 @@ func (a *attempt) settleResult(ctx context.Context, result wire.Result) {
 	a.observed.Result = result
 	a.settlement.RequestID = cmp.Or(a.settlement.RequestID, result.ID)
 	a.recordProposals(result)
+	a.watchToolCalls(result)
 	switch {
 	case a.api.Counts():
 		a.settleUnknown(false, "token count")

@@ -42,25 +42,31 @@ func (a *attempt) recordProposals(result wire.Result) {
 }
 
 // findToolResults sets x.unchecked. The request's first read of the ledger checks those results.
-func (x *exchange) findToolResults() *wire.Error {
+func (x *exchange) findToolResults(relayed *relayedCalls) *wire.Error {
 	if !x.caller.supervised.Load() || x.api.Counts() {
 		return nil
 	}
-	client := otherClient
-	if isCopilot(x.r.UserAgent()) {
-		// Results before a new prompt can come from a resumed session, which had another ID.
-		if x.r.Header.Get("X-Initiator") == "user" {
-			return nil
-		}
-		client = copilotClient
-	} else if x.thread() != (nhi.Digest{}) {
-		client = codexClient
-	} else if x.api.Family() == wire.Messages && isClaudeCode(x.r.UserAgent()) {
-		client = claudeCodeClient
+	x.request.KeepToolCalls = true
+	switch {
+	case isCopilot(x.r.UserAgent()):
+		x.client = copilotClient
+	case x.thread() != nhi.Digest{}:
+		x.client = codexClient
+	case x.api.Family() == wire.Messages && isClaudeCode(x.r.UserAgent()):
+		x.client = claudeCodeClient
 	}
-	x.client = client
-	gateway := gatewayTools(strings.SplitN(x.r.Header.Get("Creto-Gateway-Tools"), ",", maxGatewayServers))
-	x.unchecked = slices.DeleteFunc(x.request.ToolResults(), func(r wire.ToolResult) bool { return !needsDecision(r, client, gateway) })
+	// Results before a new prompt can come from a resumed session, which had another ID.
+	if x.client == copilotClient && x.r.Header.Get("X-Initiator") == "user" {
+		return nil
+	}
+	gateway := x.gatewayTools()
+	x.unchecked = slices.DeleteFunc(x.request.ToolResults(), func(r wire.ToolResult) bool {
+		needed := needsDecision(r, x.client, gateway)
+		if !needed && r.Name != "exec" { // a script's result does not show that no tool ran
+			relayed.forget(x.caller.Agent, r.CallID)
+		}
+		return !needed
+	})
 	if n := len(x.unchecked); n > maxToolResults {
 		return permanent(http.StatusBadRequest, "invalid_request", "The request has %d new tool results; the limit for a supervised agent is %d.", n, maxToolResults)
 	}
@@ -92,35 +98,78 @@ func (g *Gateway) checkToolResults(ctx context.Context, x *exchange) (refused *w
 // checkDecisions refuses a request that returns the result of a tool call that the ledger did not
 // allow. state is the answer to a decisionQuery.
 func (g *Gateway) checkDecisions(ctx context.Context, x *exchange, state *cretov1.GetTokenResponse) *wire.Error {
+	var undecided []wire.ToolCall
 	for i, r := range x.unchecked {
 		// If the ledger has forgotten the proposal, any action in the thread will do.
-		if element(state.GetToolRequests(), i) != 0 || x.thread() != (nhi.Digest{}) && state.GetLastActionIndex() > element(state.GetCounts(), i) {
-			continue
+		if element(state.GetToolRequests(), i) == 0 && (x.thread() == nhi.Digest{} || state.GetLastActionIndex() <= element(state.GetCounts(), i)) {
+			undecided = append(undecided, wire.ToolCall{ID: r.CallID, Name: r.Name})
 		}
-		if x.reportUnchecked(ctx, g) {
-			break
+	}
+	var allowed bool
+	if len(undecided) > 0 {
+		x.request.CompleteToolCalls(undecided)
+		var err error
+		if allowed, err = g.reportUnchecked(ctx, x.uncheckedReport(), undecided); err != nil { // the sweep tries again
+			g.log.Warn("cannot record an unchecked tool call", "agent", x.caller.Agent, "err", err)
+			return g.refuseUnchecked(x, undecided[0].ID)
 		}
-		session, _ := x.labels()
-		g.log.Warn("a supervised agent ran a tool without a decision", "agent", x.caller.Agent, "session", session, "tool_call", r.CallID[:min(len(r.CallID), kind.MaxDimSize)])
-		g.telemetry.UncheckedToolCall()
-		return uncheckedToolCall(x, r.CallID)
+	}
+	for _, r := range x.unchecked {
+		g.relayed.forget(x.caller.Agent, r.CallID)
+	}
+	if len(undecided) > 0 && !allowed {
+		return g.refuseUnchecked(x, undecided[0].ID)
 	}
 	x.unchecked = nil
 	return nil
 }
 
-// reportUnchecked records that a tool ran without a decision. It returns true if the agent's team allows that.
-func (x *exchange) reportUnchecked(ctx context.Context, g *Gateway) (allowed bool) {
-	product, _, _ := strings.Cut(strings.ToValidUTF8(x.r.UserAgent(), "?"), " ")
-	req := &cretov1.ReportUncheckedToolRequest{Tenant: g.tenant[:], Token: x.caller.Token[:], Client: fmt.Sprintf("%.64s", product), HasHook: x.client != otherClient}
+func (g *Gateway) refuseUnchecked(x *exchange, id string) *wire.Error {
+	session, _ := x.labels()
+	g.log.Warn("a supervised agent ran a tool without a decision", "agent", x.caller.Agent, "session", session, "tool_call", id[:min(len(id), kind.MaxDimSize)])
+	g.telemetry.UncheckedToolCall()
+	return uncheckedToolCall(x, id)
+}
+
+func (x *exchange) gatewayTools() gatewayTools {
+	return strings.SplitN(x.r.Header.Get("Creto-Gateway-Tools"), ",", maxGatewayServers)
+}
+
+// uncheckedReport describes a session to the ledger.
+type uncheckedReport struct {
+	token, conversation nhi.Digest
+	userAgent           string
+	client              toolClient
+	proposedBy          uint64 // the model call, if its tool calls have no result
+}
+
+func (x *exchange) uncheckedReport() uncheckedReport {
+	r := uncheckedReport{token: x.caller.Token, conversation: x.thread(), userAgent: x.r.UserAgent(), client: x.client}
+	if r.conversation == (nhi.Digest{}) {
+		session, _ := x.labels()
+		r.conversation = approval.CallDigest(session)
+	}
+	return r
+}
+
+// reportUnchecked records tool calls without a decision. It returns true if the agent's team allows them.
+func (g *Gateway) reportUnchecked(ctx context.Context, r uncheckedReport, calls []wire.ToolCall) (allowed bool, err error) {
+	product, _, _ := strings.Cut(strings.ToValidUTF8(r.userAgent, "?"), " ")
+	req := &cretov1.ReportUncheckedToolRequest{
+		Tenant: g.tenant[:], Token: r.token[:], Client: fmt.Sprintf("%.64s", product), HasHook: r.client != otherClient,
+		Conversation: r.conversation[:], ProposedBy: r.proposedBy,
+	}
+	for _, call := range calls {
+		id := approval.CallDigest(call.ID)
+		tool, arguments := asHookReports(call, r.client)
+		req.Calls = append(req.Calls, &cretov1.RelayedToolCall{Id: id[:], Tool: fmt.Sprintf("%.256s", strings.ToValidUTF8(tool, "?")), Arguments: arguments})
+	}
 	var resp *cretov1.ReportUncheckedToolResponse
-	if err := retry(ctx, func() (err error) {
+	err = retry(ctx, func() (err error) {
 		resp, err = cretov1.NewSupervisionServiceClient(g.client).ReportUncheckedTool(ctx, req)
 		return err
-	}); err != nil {
-		g.log.Warn("cannot record an unchecked tool call", "agent", x.caller.Agent, "err", err)
-	}
-	return resp.GetAllowed()
+	})
+	return resp.GetAllowed(), err
 }
 
 func uncheckedToolCall(x *exchange, id string) *wire.Error {

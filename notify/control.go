@@ -50,28 +50,42 @@ type controlMail struct {
 	overseers map[nhi.ID]bool        // the admins and auditors, then or now
 }
 
-// describeControl writes a batch's mail and finds its recipients. There are none if nothing changed.
-func (n *notice) describeControl(state *approvalapi.State, e *endpoint) error {
+// openControlMail reads a message's batch. It returns nil if another channel sends the same mail.
+func (n *notice) openControlMail(state *approvalapi.State, e *endpoint) (*controlMail, error) {
 	m := &controlMail{State: state, before: make(map[settingKey]setting), overseers: make(map[nhi.ID]bool)}
 	if err := canon.Unmarshal(n.Message.Data, &m.changeBatch); err != nil {
-		return err
+		return nil, err
 	}
 	e.Settings.To = nil // the channel's fixed recipients need not be admins
 	hasSameCopy := func(c outbox.Channel) bool { return c.Index < m.To && m.sameChannel(n.Channel, c) }
 	if n.Message.Former != nil && slices.ContainsFunc(outbox.Channels(state.View), hasSameCopy) {
-		return nil
+		return nil, nil
 	}
-	if !m.Person.IsZero() {
-		m.describeTakeover(n, e)
-		return nil
-	}
-	counter.Changes(state.View, slices.Concat(announcedKinds, substituteKinds), func(l *control.Link, f *control.Facts) {
+	return m, nil
+}
+
+// readSettings fills before and since.
+func (m *controlMail) readSettings() {
+	counter.Changes(m.View, slices.Concat(announcedKinds, substituteKinds), func(l *control.Link, f *control.Facts) {
 		if l.Index < m.From {
 			m.before[settingKey{l.Kind, f.Subject}] = setting{l, f}
 		} else {
 			m.since = append(m.since, setting{l, f})
 		}
 	})
+}
+
+// describeControl writes a batch's mail and finds its recipients. There are none if nothing changed.
+func (n *notice) describeControl(state *approvalapi.State, e *endpoint) error {
+	m, err := n.openControlMail(state, e)
+	if m == nil {
+		return err
+	}
+	if !m.Person.IsZero() {
+		m.describeTakeover(n, e)
+		return nil
+	}
+	m.readSettings()
 	people, unreachable := m.recipients(e)
 	weakening, other, err := m.changes()
 	all := slices.Concat(weakening, other)
@@ -97,10 +111,14 @@ func (n *notice) describeControl(state *approvalapi.State, e *endpoint) error {
 	}
 	first := slices.MinFunc(all, func(a, b announcement) int { return cmp.Compare(a.index, b.index) })
 	n.details = append(n.details, "For the control record, run:\ncreto audit controls --from "+first.time.Format(time.DateOnly)+" --out controls")
+	n.addUnreachable(unreachable)
+	return nil
+}
+
+func (n *notice) addUnreachable(unreachable []string) {
 	if len(unreachable) > 0 {
 		n.details = append(n.details, "These admins and auditors have no e-mail address, and were not told: "+display.Line(strings.Join(unreachable, ", "))+".")
 	}
-	return nil
 }
 
 // firstClauses shortens a change for a mail's subject.

@@ -204,8 +204,11 @@ func eventBody[T any](payload []byte) *T {
 }
 
 // queue queues a batch on the current and the former channels.
-func (r *controlRow) queue(v ledger.View, at int64, batch changeBatch) (writes []ledger.Write) {
-	m := outbox.Message{Topic: topicControl, Data: canon.MustMarshal(batch)}
+func (r *controlRow) queue(v ledger.View, at int64, batch changeBatch) []ledger.Write {
+	return r.queueMessage(v, at, outbox.Message{Topic: topicControl, Data: canon.MustMarshal(batch)})
+}
+
+func (r *controlRow) queueMessage(v ledger.View, at int64, m outbox.Message) (writes []ledger.Write) {
 	for _, f := range r.Former {
 		writes = append(writes, outbox.QueueFormer(v, at, m, f.Channel))
 	}

@@ -83,7 +83,7 @@ func readNotice(state *approvalapi.State, d *outbox.Delivery) (*notice, error) {
 	switch m.Topic {
 	case outbox.KindTest:
 		n.title, n.summary = "Test message", "The notification channel "+d.Channel.Name+" works."
-	case topicControl, topicChange, topicPrices, topicBlocked, topicInvitation: // describing these needs the channel's configuration
+	case topicControl, topicEscapes, topicChange, topicPrices, topicBlocked, topicInvitation: // describing these needs the channel's configuration
 	case TopicThreshold:
 		if err := canon.Unmarshal(m.Data, &n.threshold); err != nil {
 			return nil, err

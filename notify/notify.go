@@ -113,6 +113,8 @@ func (s *Service) Send(ctx context.Context, d *outbox.Delivery) (report outbox.R
 		}
 		if fixed := len(e.Settings.To) > 0; d.Message.Topic == topicControl {
 			unusable = n.describeControl(state, e)
+		} else if d.Message.Topic == topicEscapes {
+			unusable = n.describeEscapes(state, e)
 		} else if d.Message.Topic == topicChange {
 			n.describeChange(state, e, s.cfg.Approvals.ChangeURL(d.Tenant, d.Message.Subject))
 		} else if d.Message.Topic == topicPrices {
@@ -148,7 +150,7 @@ func (s *Service) Send(ctx context.Context, d *outbox.Delivery) (report outbox.R
 
 // onlyByMail reports whether a topic is for e-mail channels alone.
 func onlyByMail(topic string) bool {
-	return slices.Contains([]string{topicControl, topicChange, topicPrices, topicBlocked, topicInvitation}, topic)
+	return slices.Contains([]string{topicControl, topicEscapes, topicChange, topicPrices, topicBlocked, topicInvitation}, topic)
 }
 
 // pageURL returns the address of a tenant's page in the console, or only its path if the origin is unknown.

@@ -20,11 +20,12 @@ const tableWaiting ledger.Table = level.OutboxTables + 6
 
 const (
 	blockedPrefix = 'b' // see blockedKey
+	escapesPrefix = 'e' // the whole key of the escapesRow
 	pricesPrefix  = 'p' // see pricesKey
 )
 
-// AnnounceWaiting makes the result of AnnounceChanges also queue mail about prices that wait and about
-// blocked people. Neither has a kind of its own, so they share that watcher, which runs from
+// AnnounceWaiting makes the result of AnnounceChanges also queue mail about prices that wait, blocked
+// people and escapes. None has a kind of its own, so they share that watcher, which runs from
 // level.Escapes. Pass the result through outbox.Outbox.Wrap.
 func AnnounceWaiting(kinds []ledger.Kind) []ledger.Kind {
 	kinds = slices.Clone(kinds)
@@ -53,6 +54,8 @@ func (h waitingHandler) Expire(v ledger.View, t ledger.Timer, at ledger.Stamp) l
 	switch {
 	case t.Name != h.timer(0, nil, false).Name:
 		return h.Handler.Expire(v, t, at)
+	case t.Ref[0] == escapesPrefix:
+		return queueEscapes(v, at.Time)
 	case t.Ref[0] == pricesPrefix:
 		return queuePrices(v, t.Ref, at.Time)
 	}
@@ -75,6 +78,7 @@ func (w waitingWatcher) Before(v ledger.View, e ledger.Effect) ledger.Decision {
 
 func (w waitingWatcher) After(v ledger.View, e ledger.Effect) ledger.Decision {
 	d := w.Watcher.After(v, e)
+	w.handler.noteEscape(v, e, &d)
 	if e.Leaf.Outcome.Code == verify.OutcomeQuotaExhausted {
 		w.handler.noteRefusal(v, e, &d)
 	} else if e.Leaf.Outcome.Code.Accepted() {

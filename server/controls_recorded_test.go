@@ -22,7 +22,7 @@ import (
 	"github.com/creto-systems/creto/test/lane"
 )
 
-// recordedTest makes the events of evidence/testdata/controls-v2.
+// recordedTest makes events like those of evidence/testdata/controls-v2, which level 8 wrote.
 type recordedTest struct{ *evidenceTest }
 
 func (e recordedTest) newTeam(name, supervision string) nhi.ID {
@@ -147,5 +147,4 @@ func TestRecordedControlsV2(t *testing.T) {
 	if !r.Complete {
 		t.Errorf("got %q, want a complete record", r.Warnings)
 	}
-	e.keepRecord(r, "controls-v2")
 }

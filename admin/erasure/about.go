@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"math"
 	"slices"
+	"strings"
 
 	"github.com/creto-systems/creto/access/setuprun"
 	"github.com/creto-systems/creto/access/workload"
@@ -15,6 +16,7 @@ import (
 	"github.com/creto-systems/creto/meter/versions"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
+	"github.com/creto-systems/creto/oversight/control"
 	"github.com/creto-systems/creto/oversight/kind"
 )
 
@@ -55,6 +57,12 @@ func aboutWork(s *subject, e event) bool {
 		return true
 	}
 	return !e.Link.IsZero() && s.has[s.actsFor(e.Link)] && !s.isCustomerAccount(e.Account)
+}
+
+// aboutUncheckedCall is aboutWork for a call that a node has recorded for its agent.
+func aboutUncheckedCall(s *subject, _ event, b *control.UncheckedBody) bool {
+	account, _ := nhi.ParseID(strings.TrimPrefix(b.Action.Resource, "account:"))
+	return s.hasAny(b.Action.Agent, account) || s.has[b.Person] && !s.isWorkload(b.Action.Agent) && !s.isCustomerAccount(account)
 }
 
 // aboutUsage is for the account that is charged, because one sender reports for many.

@@ -7,6 +7,7 @@ import (
 	meter "github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
+	"github.com/creto-systems/creto/oversight/control"
 	oversight "github.com/creto-systems/creto/oversight/kind"
 	sandbox "github.com/creto-systems/creto/sandbox/kind"
 )
@@ -73,6 +74,7 @@ var rules = []rule{
 
 	// The work of agents, and what people say about it
 	{[]string{oversight.Request, oversight.Claim, oversight.Report, oversight.Cancel}, "Arguments of tool calls and requests", aboutWork, 0},
+	{[]string{control.KindUnchecked}, "Arguments of tool calls and requests", withBody(aboutUncheckedCall), anybody},
 	{[]string{"inference.reserve", "inference.settle", "inference.progress", "inference.resolve"}, "Properties of model calls", aboutWork, 0},
 	{[]string{oversight.Vote}, reasons, withBody(func(s *subject, _ event, b *oversight.VoteBody) bool { return aboutEarlierWork(s, b.Request) }), anybody},
 	{[]string{oversight.Decide}, reasons, withBody(aboutDecision), anybody},

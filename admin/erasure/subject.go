@@ -9,6 +9,7 @@ import (
 	"github.com/creto-systems/creto/access/signin"
 	"github.com/creto-systems/creto/access/workload"
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/meter"
 	"github.com/creto-systems/creto/meter/customer"
 	"github.com/creto-systems/creto/meter/subaccount"
@@ -16,6 +17,7 @@ import (
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
 	"github.com/creto-systems/creto/nhi/registry"
+	"github.com/creto-systems/creto/oversight/control"
 )
 
 // maxMembers bounds the work of one step of an erasure.
@@ -155,6 +157,9 @@ func (s *subject) Kinds() (kinds []string) {
 		if rules[i].unindexed&s.class != 0 {
 			kinds = append(kinds, rules[i].kinds...)
 		}
+	}
+	if s.view.Active() < level.Unobserved { // another kind would change the steps of an erasure
+		kinds = slices.DeleteFunc(kinds, func(name string) bool { return name == control.KindUnchecked })
 	}
 	return kinds
 }

@@ -7,7 +7,6 @@ import (
 
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/oversight/control"
-	"github.com/creto-systems/creto/oversight/kind"
 	"github.com/creto-systems/creto/oversight/origin"
 )
 
@@ -61,7 +60,7 @@ func readEvent(c *Call, e *control.Entry) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	body, err := kind.DecodeRequestBody(ev.Body)
+	body, err := control.DecodeCall(ev)
 	if err != nil {
 		return nil, err
 	}

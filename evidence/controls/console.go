@@ -35,7 +35,7 @@ func (s *Summary) Body() (template.HTML, error) {
 	return template.HTML(b.String()), err
 }
 
-// changeGroups separates the confirmations of change requests, which do not say what changed.
+// changeGroups separates the confirmations of change requests from before level 9, which do not say what changed.
 type changeGroups struct{ Confirmations, Others *Table[Change] }
 
 // splitChanges keeps the count of the omitted rows with the other changes.
@@ -43,7 +43,7 @@ func splitChanges(all *Table[Change]) changeGroups {
 	groups := changeGroups{Confirmations: new(Table[Change]), Others: &Table[Change]{Count: all.Omitted()}}
 	for _, row := range all.Shown {
 		group := groups.Others
-		if row.Kind == "change.accept" && row.Weakens == "" {
+		if row.Kind == kindAccept && !row.ListsSteps && row.Weakens == "" {
 			group = groups.Confirmations
 		}
 		group.Count++

@@ -37,7 +37,7 @@ type deriver struct {
 
 func newDeriver(h *control.Header, stated *control.Statement, proof *verify.EventProof, leaf *verify.Leaf, create func(string) io.Writer) *deriver {
 	d := &deriver{
-		from: h.From, to: h.To, statement: stated, files: &files{version: stated.Version(), create: create},
+		from: h.From, to: h.To, statement: stated, files: &files{version: stated.Version(), level9: stated.CountsUnobserved, create: create},
 		names: make(map[nhi.ID]string), current: make(map[nhi.ID]*period),
 	}
 	d.history = control.NewHistory(d.name)
@@ -93,8 +93,7 @@ func (d *deriver) add(chain control.Chain, e *control.Entry, facts control.AnyFa
 	case e.Link.Request != 0:
 		return d.requests.add(e, f)
 	}
-	d.addGap(&e.Link, f)
-	return nil
+	return d.addGap(e, f)
 }
 
 func (d *deriver) addChange(e *control.Entry, f *control.Facts) error {
@@ -129,6 +128,9 @@ func (d *deriver) addChange(e *control.Entry, f *control.Facts) error {
 		return nil
 	}
 	c := described{Change: change, link: *l, actor: f.Actor, subject: f.Subject, difference: difference}
+	if l.Kind == kindAccept {
+		c.request = f.Name
+	}
 	if d.newer != nil {
 		d.newer.changes[l.Index] = c // the chain States can add to it
 	} else {
@@ -143,6 +145,8 @@ type described struct {
 	link           control.Link
 	actor, subject nhi.ID
 	difference     string
+	request        string // that it confirms
+	listsSteps     bool
 }
 
 func (d *deriver) writeChange(c described) {
@@ -150,6 +154,7 @@ func (d *deriver) writeChange(c described) {
 		Event: c.link.Index, Time: timeText(c.link.Time), AuthorID: c.actor.String(),
 		Author: d.withOperator(c.link.Index, control.Author(c.link.Kind, d.name(c.actor))),
 		Kind:   c.link.Kind, Text: visible(c.Text), Weakens: strings.Join(c.Weakens, ", "), SubjectID: idText(c.subject), Difference: c.difference,
+		ListsSteps: c.listsSteps,
 	}
 	if d.newer != nil {
 		d.newer.authorize(&row)
@@ -199,16 +204,23 @@ func (d *deriver) startPeriod(team nhi.ID, at int64, row Period) {
 	d.periods = append(d.periods, &next)
 }
 
-func (d *deriver) addGap(l *control.Link, f *control.Facts) {
+func (d *deriver) addGap(e *control.Entry, f *control.Facts) error {
+	l := &e.Link
 	g := Gap{Event: l.Index, From: timeText(l.Time), Agent: d.name(f.Subject), AgentID: idText(f.Subject)}
 	switch l.Kind {
 	case control.KindRestored:
 		if f.LostFrom < d.to {
 			d.addUnknown(l.Index, f.LostFrom, f.LostTo, "restore", "The cluster was restored or recovered, and lost the events of this time.")
 		}
-		return
+		return nil
 	case control.KindGap:
 		g.Type, g.Client, g.Text = f.State, f.Name, gapTexts[f.State]
+		d.countSession(&g, l, f)
+	case control.KindUnchecked:
+		d.countSession(&g, l, f)
+		if err := d.describeUnchecked(&g, e, f); err != nil {
+			return err
+		}
 	case kind.Granted:
 		g.Type, g.Text = breakGlass, fmt.Sprintf("%s approved request %s alone, as an emergency.", d.name(f.Actor), f.Name)
 	case control.KindVoid:
@@ -217,6 +229,7 @@ func (d *deriver) addGap(l *control.Link, f *control.Facts) {
 		g.Type = l.Kind
 	}
 	d.summary.Gaps.add(g)
+	return nil
 }
 
 var gapTexts = map[string]string{

@@ -22,6 +22,8 @@ type stay struct {
 type Unobserved struct {
 	Agents []string `json:"agents"`
 	Teams  []string `json:"teams"` // whose supervision was off, or that allowed programs without a hook
+
+	*UnobservedCounts // nil for a period before level 9
 }
 
 // addState applies a link of the chain States.
@@ -33,6 +35,11 @@ func (n *newer) addState(e *control.Entry, s *control.State) {
 		return
 	case control.ConfirmedState, control.KeyState:
 		n.addAuthorization(e, s)
+		return
+	case control.StepState:
+		if l.Time >= n.from {
+			n.steps = append(n.steps, step{*l, s})
+		}
 		return
 	case control.TwoAdminsState:
 		n.addSwitch(l, s)
@@ -121,7 +128,7 @@ func (n *newer) writeOutside() {
 	slices.SortFunc(n.stays, func(a, b *stay) int {
 		return cmp.Or(cmp.Compare(a.from, b.from), cmp.Compare(n.name(a.Agent), n.name(b.Agent)), slices.Compare(a.Agent[:], b.Agent[:]), cmp.Compare(a.link.Index, b.link.Index))
 	})
-	agents, unobserved := make(map[nhi.ID]bool), make(map[nhi.ID]bool)
+	agents, unobserved, people := make(map[nhi.ID]bool), make(map[nhi.ID]bool), make(map[nhi.ID]bool)
 	for _, x := range n.stays {
 		var event string
 		if x.link.Kind != control.KindEarlier {
@@ -134,11 +141,14 @@ func (n *newer) writeOutside() {
 		})
 		agents[x.Agent] = true
 		if (x.To.Reason == control.Unsupervised || x.To.Reason == control.TeamOff) && !unobserved[x.Agent] {
-			unobserved[x.Agent] = true
+			unobserved[x.Agent], people[x.To.Person] = true, true
 			s.Unobserved.Agents = append(s.Unobserved.Agents, n.name(x.Agent))
 		}
 	}
 	s.Page.OutsideAgents = len(agents)
+	if c := s.Unobserved.UnobservedCounts; c != nil {
+		c.PeopleOfAgents = len(people)
+	}
 	for _, p := range n.periods {
 		if p.Supervision == callerteam.Off || p.OtherPrograms {
 			s.Unobserved.Teams = append(s.Unobserved.Teams, p.Team)

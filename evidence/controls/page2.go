@@ -18,7 +18,8 @@ type pageV2 struct {
 	UncountedUntil string   // if escapes were not counted from the period's start
 	LaterRenames   []string // of teams, after the period
 	OutsideAgents  int
-	WeakSpans      int // in which a team enforced, but a dangerous call needed no second person
+	Level9         bool // see control.Statement.CountsUnobserved
+	WeakSpans      int  // in which a team enforced, but a dangerous call needed no second person
 
 	Causes      []*causeGroup
 	Calls       []rules.Need // the headings of Spans
@@ -44,6 +45,7 @@ var causeTitles = map[string]string{
 	control.PolicyAllows:   "The policy allowed it",
 	control.OwnerConfirmed: "Only the agent's owner confirmed it",
 	control.OwnerPrompted:  "The client asked only the agent's owner, who may have declined",
+	control.NoHook:         "No hook checked it",
 	control.NoTeam:         "The agent had no team",
 	control.TeamRecords:    "The team only recorded",
 	control.TeamOff:        "The team had supervision off",

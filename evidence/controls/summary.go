@@ -1,6 +1,7 @@
 package controls
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -81,10 +82,10 @@ func (s *Summary) proved() []string {
 	return proved
 }
 
-// Headline says whether the record is complete.
+// Headline says whether the record is complete, and what it could not observe.
 func (s *Summary) Headline() string {
 	if s.Complete {
-		return "the record is complete, as counted by a quorum of the nodes"
+		return "the record is complete, as counted by a quorum of the nodes; " + s.SessionText()
 	}
 	return "the record is incomplete: it cannot show " + strings.Join(s.Warnings, "; ")
 }
@@ -124,7 +125,7 @@ func (s *Summary) Lines() (lines []string) {
 		add("admins", "%s", s.AdminText())
 		add("", "exceptions: %s", s.ExceptionText())
 		addRows(s.Exceptions.Count, ExceptionsFile, func(i int) string { return s.Exceptions.Shown[i].line() })
-		add("escapes", "%s", s.EscapeText())
+		add("escapes", "%s; %s", s.EscapeText(), s.SessionText())
 		addRows(s.Escapes.Count, EscapesFile, func(i int) string { return s.Escapes.Shown[i].line() })
 		add("", "%s", s.UnobservedText())
 		if text := s.Merges.Text(); text != "" {
@@ -154,6 +155,12 @@ func (s *Summary) Lines() (lines []string) {
 		g := s.Gaps.Shown[i]
 		if g.Agent != "" {
 			g.Text += " Agent: " + g.Agent
+		}
+		if g.Person != "" {
+			g.Text += "; for " + g.Person
+		}
+		if g.Call != nil {
+			g.Text += "; " + g.Call.brief(GapsFile)
 		}
 		return g.From + ": " + g.Text
 	})
@@ -207,7 +214,7 @@ func (c Call) brief(file string) string {
 	case c.Arguments == "":
 		what = "(" + c.ArgumentsState + ")"
 	case n > maxLineText || c.ArgumentsState == argumentsShortened:
-		what = fmt.Sprintf("(too long for this line; it matches %s; see %s)", c.Rules, file)
+		what = fmt.Sprintf("(too long for this line; it matches %s; see %s)", cmp.Or(c.Rules, "no rule"), file)
 	}
 	if c.ArgumentsState == argumentsMasked {
 		what = "(" + argumentsMasked + ") " + what

@@ -154,6 +154,7 @@ type Change struct {
 	SecondAdminID string `csv:"second_admin_id" since:"2"`
 
 	Difference string // of a policy
+	ListsSteps bool   // it is a confirmation whose Text says what the request changed
 }
 
 // AdminPeriod is a time in which the rule of two admins was on, or off.
@@ -189,6 +190,14 @@ type Gap struct {
 	Client  string `csv:"client"`
 	Text    string `csv:"description"`
 	AgentID string `csv:"agent_id" since:"2"`
+
+	Person         string `csv:"person" level:"9"`
+	PersonID       string `csv:"person_id" level:"9"`
+	Operation      string `csv:"operation" level:"9"`
+	Arguments      string `csv:"arguments" level:"9"`
+	ArgumentsState string `csv:"arguments_state" level:"9"`
+
+	Call *Call // of a control.KindUnchecked
 }
 
 // Table counts rows, writes them as CSV, and keeps the first ones for a page.
@@ -204,7 +213,8 @@ func newTable[R any](f *files, name string) *Table[R] {
 	t := &Table[R]{out: f.open(name)}
 	var header []string
 	for _, field := range reflect.VisibleFields(reflect.TypeFor[R]()) {
-		if name := field.Tag.Get("csv"); name != "" && (field.Tag.Get("since") == "" || f.version >= control.V2) {
+		exists := (field.Tag.Get("since") == "" || f.version >= control.V2) && (field.Tag.Get("level") == "" || f.level9)
+		if name := field.Tag.Get("csv"); name != "" && exists {
 			header = append(header, name)
 			t.columns = append(t.columns, field.Index)
 		}
@@ -242,6 +252,7 @@ func csvLine(cells []string) string {
 // files hashes the derived files, and passes them on.
 type files struct {
 	version control.Version
+	level9  bool                        // see control.Statement.CountsUnobserved
 	create  func(name string) io.Writer // may be nil
 	hashes  map[string]hash.Hash
 }

@@ -240,10 +240,10 @@ func (v *verifier) checkEntry(chain control.Chain, e *control.Entry) error {
 // replacesArguments reports whether an entry's copy has a mask, and stands in for arguments that it lacks.
 func replacesArguments(e *control.Entry) bool {
 	ev, err := nhi.DecodeEvent(e.Payload)
-	if err != nil || ev.Kind != kind.Request {
+	if err != nil || ev.Kind != kind.Request && ev.Kind != control.KindUnchecked {
 		return false
 	}
-	body, err := kind.DecodeRequestBody(ev.Body)
+	body, err := control.DecodeCall(ev)
 	return err == nil && body.Action.Erasable() && addendum(e, body.Action.Arguments) == nil && mark.In(e.Masked)
 }
 

@@ -28,8 +28,10 @@ var (
 	// These two are frozen: version 1 must always derive the same bytes.
 	recordedV1 = recording{"../testdata/controls", control.V1}
 	agedV1     = recording{"../testdata/controls-aged", control.V1}
-	// TestRecordedControlsV2 writes this one with -update.
+	// So is this one, from level 8.
 	recordedV2 = recording{"../testdata/controls-v2", control.V2}
+	// TestUncheckedCalls writes this one with -update.
+	recordedUnchecked = recording{"../testdata/controls-unchecked", control.V2}
 )
 
 func must[T any](v T, err error) T {
@@ -83,6 +85,7 @@ func indexesOf[F control.Frame](frames []control.Frame) (indexes []int) {
 func TestEveryChangeOfAnEventFails(t *testing.T) {
 	t.Run("version 1", recordedV1.testChangedEvents)
 	t.Run("version 2", recordedV2.testChangedEvents)
+	t.Run("level 9", recordedUnchecked.testChangedEvents)
 }
 
 func (r recording) testChangedEvents(t *testing.T) {

@@ -34,6 +34,8 @@ type newer struct {
 	operators     map[uint64]nhi.ID    // who ran the setup that signed an event
 	twoAdmins     twoAdmins
 	joins         joins
+	steps         []step // of change requests, in the period
+	sessions      sessions
 
 	coverage *control.Coverage
 	event    *described       // whose states are not settled yet
@@ -63,6 +65,7 @@ func (d *deriver) startVersion2() {
 	s.AdminPeriods, s.OneAdmin = newTable[AdminPeriod](d.files, TwoAdminsFile), new(Table[AdminPeriod])
 	s.Exceptions, s.KeyUses, s.JoinedApprovals = newTable[Exception](d.files, ExceptionsFile), new(Table[Exception]), new(Table[Exception])
 	s.Unobserved = &Unobserved{Agents: []string{}, Teams: []string{}}
+	d.startSessions()
 
 	escapesFrom := min(d.statement.EscapesFrom, d.to)
 	if escapesFrom > d.from {
@@ -117,6 +120,7 @@ func (n *newer) addEscape(e *control.Entry, f *control.Escape) error {
 func (n *newer) finish() {
 	n.settle()
 	n.addProtectedChanges()
+	n.describeRequests()
 	for _, index := range slices.Sorted(maps.Keys(n.changes)) {
 		n.writeChange(n.changes[index])
 	}

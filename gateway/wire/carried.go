@@ -38,6 +38,7 @@ func (o *observer) item(v value, done bool) {
 	itemType := v.get("type").text()
 	if clientCalls[itemType] {
 		o.propose(v.get("call_id"))
+		o.keepCall(v)
 	}
 	switch itemType {
 	case "reasoning":
@@ -55,6 +56,7 @@ func (o *observer) startBlock(v value) {
 	switch v.get("type").text() {
 	case "tool_use":
 		o.propose(v.get("id"))
+		o.keepCall(v)
 	case "thinking":
 		o.extendSignature(v)
 	case "redacted_thinking":
@@ -71,6 +73,7 @@ func (o *observer) extendSignature(v value) {
 }
 
 func (o *observer) endBlock() {
+	o.calls.open = false
 	keepDistinct(&o.carried.Reasoning, string(o.signature))
 	o.signature = o.signature[:0]
 }

@@ -135,6 +135,7 @@ func (o *observer) chat(v value) (onlyUsage bool) {
 		}
 		for call := range reply.get("tool_calls").elements() {
 			o.propose(call.get("id"))
+			o.keepChatCall(call)
 		}
 		if reason := choice.get("finish_reason"); !reason.empty() {
 			o.finish(reason)

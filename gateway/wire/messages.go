@@ -159,7 +159,11 @@ func (o *observer) messageEvent(v value) (forward bool) {
 		o.messageBlock(v.get("content_block"))
 	case "content_block_delta":
 		o.partial, o.output = true, true
-		o.extendSignature(v.get("delta"))
+		if delta := v.get("delta"); o.calls.open {
+			o.calls.extend(len(o.calls.list)-1, delta.get("partial_json"))
+		} else {
+			o.extendSignature(delta)
+		}
 	case "content_block_stop":
 		o.endBlock()
 	case "message_delta":

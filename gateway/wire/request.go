@@ -31,6 +31,8 @@ type Request struct {
 	API    API
 	Model  string
 	Stream bool
+	// KeepToolCalls makes the response fill Result.Calls.
+	KeepToolCalls bool
 
 	*index
 	route        Route

@@ -36,6 +36,8 @@ type Result struct {
 	Partial *genai.Call
 	// ToolCalls has the IDs of the calls that the response asks the client to run.
 	ToolCalls []string
+	// Calls has those calls whole if the request asks for that. Only OpenAI's and Anthropic's formats have it.
+	Calls []ToolCall
 	// Guardrail is unknown without Source.Guardrail.
 	Guardrail GuardrailVerdict
 	Carried
@@ -104,6 +106,7 @@ type observer struct {
 	slotTokens      string   // llama.cpp's timings.predicted_n
 	carried         Carried
 	toolCalls       []string
+	calls           keptCalls
 	guardrail       GuardrailVerdict // of InvokeModel
 	signature       []byte           // of the current thinking block
 
@@ -162,7 +165,7 @@ func (o *observer) seal(id value) string {
 }
 
 func (o *observer) result() Result {
-	res := Result{ID: o.id, FinishReasons: o.finishReasons, Complete: o.ended || o.failed, ToolCalls: o.toolCalls, Carried: o.carried}
+	res := Result{ID: o.id, FinishReasons: o.finishReasons, Complete: o.ended || o.failed, ToolCalls: o.toolCalls, Calls: o.calls.list, Carried: o.carried}
 	res.Guardrail = o.guardrailVerdict()
 	res.ProviderFault = o.providerFault
 	billedFailure := o.request.API.descriptor().billsFailures && o.ended && o.usage != nil

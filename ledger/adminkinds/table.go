@@ -78,6 +78,7 @@ var table = map[string]Row{
 	"approval.review":          {Exempt: Always},
 	"approval.standing":        {Recorded: 7, Exempt: Always},
 	"approval.standing.revoke": {Recorded: 7, Exempt: Always},
+	"approval.unchecked":       {Exempt: Always},
 	"approval.void":            {Exempt: Always},
 	"approval.vote":            {Exempt: Always},
 	"approval.withdraw":        {Exempt: Always},

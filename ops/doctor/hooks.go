@@ -25,8 +25,8 @@ var gapFindings = []struct{ gapType, what, fix string }{
 		"check the client's version and managed settings, and the vendor's admin console; a tool can have run unchecked before the end",
 	},
 	{
-		gap.ToolUnchecked, "the gateway ended a session in which a tool ran unchecked",
-		"ask the agent's owner what ran, and how the client was started; a program of their own needs `other_programs` for its team",
+		gap.ToolUnchecked, "the gateway relayed a tool call that no hook checked",
+		"`creto audit controls` has the person and the call; ask how the client was started; a program of their own needs `other_programs` for its team",
 	},
 	{
 		gap.SettingsReplaced, "Claude Code ignored the managed file, so only sessions under `creto run` were supervised",

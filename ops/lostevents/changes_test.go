@@ -34,6 +34,7 @@ admin.kek.rotate admin.log_key.add admin.log_key.retire admin.member admin.min_s
 admin.node.remove admin.read_token.add admin.retention.terms admin.tenant.create admin.tenant.limits
 admin.tz admin.update.accept admin.update.enroll approval.comment approval.decide approval.report
 approval.request approval.review approval.standing approval.void approval.vote approval.withdraw
+approval.unchecked
 approver.confirm approver.session attestation.sandbox book.propose book.store budget.request
 change.accept change.chunk change.part change.request change.second channel.test control.statement
 control.statement.v2 customer.assign customer.set delegation.assign delegation.guard delegation.register

@@ -7,6 +7,7 @@ import (
 	"github.com/creto-systems/creto/internal/jsonedit"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/oversight"
+	"github.com/creto-systems/creto/oversight/control"
 	"github.com/creto-systems/creto/oversight/kind"
 	"github.com/creto-systems/creto/oversight/mask"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -79,7 +80,7 @@ func (s *State) KeepCredentials(a *oversight.Approval, suggestion []byte) []byte
 
 // MaskAddendum returns the copy that readers get of an event's addendum, or nil if they get the addendum.
 func MaskAddendum(kindName string, payload []byte, a nhi.Addendum) []byte {
-	if kindName != kind.Request && kindName != kind.Decide {
+	if kindName != kind.Request && kindName != kind.Decide && kindName != control.KindUnchecked {
 		return nil
 	}
 	// An approver's reason and an action's origin are not the call's text, and evidence needs them.

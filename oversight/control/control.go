@@ -57,7 +57,9 @@ type Link struct {
 func (l *Link) Opens() bool { return l.Request != 0 && l.Request == l.Index }
 
 // HasPayload reports whether a record that has the link's facts also has its event.
-func (l *Link) HasPayload() bool { return l.Kind == kind.Request || l.Kind == kind.Publish }
+func (l *Link) HasPayload() bool { return l.isCall() || l.Kind == kind.Publish }
+
+func (l *Link) isCall() bool { return l.Kind == kind.Request || l.Kind == KindUnchecked }
 
 // Facts is what Apply knew about a leaf. It holds no names, which are erasable.
 type Facts struct {
@@ -90,6 +92,9 @@ type Facts struct {
 
 	LostFrom int64 `cbor:"19,keyasint,omitzero"`
 	LostTo   int64 `cbor:"20,keyasint,omitzero"`
+
+	// Session is that of a gap, from level 9. The gap's People are then the agent's person.
+	Session nhi.Digest `cbor:"30,keyasint,omitzero"`
 }
 
 // IDs returns the identities and accounts that the facts mention. Some can be zero or repeated.
@@ -140,6 +145,11 @@ type Statement struct {
 
 	EscapesFrom int64 `cbor:"5,keyasint,omitzero"`
 	StatesFrom  int64 `cbor:"6,keyasint,omitzero"`
+
+	// CountsUnobserved is set from level 9, and gives the report its columns and texts of that level.
+	// UnobservedFrom is CountedFrom for the sessions and people that were not observed.
+	CountsUnobserved bool  `cbor:"7,keyasint,omitzero"`
+	UnobservedFrom   int64 `cbor:"8,keyasint,omitzero"`
 }
 
 // Selection decides which links have their facts in the record of the period [From, To).

@@ -74,7 +74,7 @@ func NewCoverage(name func(nhi.ID) string) *Coverage {
 
 // Add applies a link. Call Settle after the last link of each event.
 func (c *Coverage) Add(l *Link, s *State) {
-	if s.Authorizes() {
+	if s.Authorizes() || s.Type == StepState {
 		return
 	}
 	key := stateKey{s.Type, s.Subject, s.Name}
@@ -104,6 +104,8 @@ func (c *Coverage) Add(l *Link, s *State) {
 		c.describeValues(old, s, "turned %s from %s to %s")
 	case TwoAdminsState:
 		c.describeTwoAdmins(old, s)
+	case BudgetState:
+		c.describeBudget(s)
 	case TakeoverState:
 		c.describeTakeover(l, s)
 	}

@@ -240,14 +240,14 @@ type Content struct {
 	Index   uint64
 	Time    int64
 	Payload nhi.Digest
-	Request bool // it is a request, which retention can remove; otherwise a policy
+	Request bool // it is a request or an unchecked call, which retention can remove; otherwise a policy
 }
 
 // ContentOf returns the event of a link, if it has one.
 func ContentOf(l *Link, facts AnyFacts) (Content, bool) {
 	switch f := facts.(type) {
 	case *Facts:
-		return Content{l.Index, l.Time, f.Payload, l.Kind == kind.Request}, l.HasPayload()
+		return Content{l.Index, l.Time, f.Payload, l.isCall()}, l.HasPayload()
 	case *Escape:
 		return Content{l.Request, f.Requested, f.Payload, true}, true
 	}

@@ -1,4 +1,4 @@
-// Package gap defines the event that records a sign that an agent's tool calls were not checked.
+// Package gap defines the events that record a sign that an agent's tool calls were not checked.
 package gap
 
 import (
@@ -36,6 +36,10 @@ type Body struct {
 	Agent  nhi.ID `cbor:"1,keyasint"`
 	Type   string `cbor:"2,keyasint"`
 	Client string `cbor:"3,keyasint,omitempty"` // the program's name, and its version if that is known
+
+	// These need level.Unobserved. The control record counts the gaps of one Session once.
+	Person  nhi.ID     `cbor:"4,keyasint,omitzero"`
+	Session nhi.Digest `cbor:"5,keyasint,omitzero"`
 }
 
 // CleanClient returns a program's name in the form that a Body accepts.
@@ -77,7 +81,7 @@ func Kinds() []ledger.Kind {
 		_, err := Decode(ev)
 		return err
 	}
-	return []ledger.Kind{{Name: Kind, Since: level.SupervisionGaps, Handler: handler{}, Check: check, Nodes: true, DiscardRefused: true}}
+	return []ledger.Kind{{Name: Kind, Since: level.SupervisionGaps, Handler: handler{}, Check: check, Nodes: true, DiscardRefused: true}, uncheckedKind()}
 }
 
 // handler keeps no state: the log is the record.
@@ -91,12 +95,21 @@ func (handler) Expire(ledger.View, ledger.Timer, ledger.Stamp) ledger.Decision {
 	return ledger.Decision{}
 }
 
-func (handler) Decide(_ ledger.View, ev *ledger.Event, _ ledger.Stamp) ledger.Decision {
+func (handler) Decide(v ledger.View, ev *ledger.Event, _ ledger.Stamp) ledger.Decision {
 	if !ev.SignerSystem || ev.Signer.Type != registry.Node || ev.Signer.Role != registry.RoleVoter {
 		return ledger.Decision{Outcome: verify.OutcomeUnauthorized}
 	}
-	if _, err := Decode(ev.Event); err != nil {
+	if !isValid(v, ev.Event) {
 		return ledger.Decision{Outcome: verify.OutcomeInvalid}
 	}
 	return ledger.Decision{}
+}
+
+func isValid(v ledger.View, ev *nhi.Event) bool {
+	if ev.Kind != Kind {
+		_, err := decodeUnchecked(ev)
+		return err == nil
+	}
+	b, err := Decode(ev)
+	return err == nil && (v.Active() >= level.Unobserved || b.Person.IsZero() && b.Session == nhi.Digest{})
 }

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/meter"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
@@ -19,6 +20,7 @@ import (
 	"github.com/creto-systems/creto/oversight"
 	"github.com/creto-systems/creto/oversight/approvalapi"
 	"github.com/creto-systems/creto/oversight/gap"
+	"github.com/creto-systems/creto/oversight/kind"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
@@ -43,6 +45,7 @@ func (s *Service) ReportSupervisionGap(ctx context.Context, req *cretov1.ReportS
 		if body.Type == gap.OtherProgram && !s.mayRunOtherPrograms(state.View, token) {
 			return status.Error(codes.PermissionDenied, "the agent may run only programs that have a hook")
 		}
+		identifySession(state.View, &body, token, kind.CallDigest(req.GetSession()))
 		return nil
 	}); err != nil {
 		return nil, err
@@ -50,28 +53,15 @@ func (s *Service) ReportSupervisionGap(ctx context.Context, req *cretov1.ReportS
 	return new(cretov1.ReportSupervisionGapResponse), s.recordGap(ctx, tenant, body)
 }
 
-// ReportUncheckedTool implements cretov1.SupervisionServiceServer.
-func (s *Service) ReportUncheckedTool(ctx context.Context, req *cretov1.ReportUncheckedToolRequest) (*cretov1.ReportUncheckedToolResponse, error) {
-	tenant, resp := nhi.ID(req.GetTenant()), new(cretov1.ReportUncheckedToolResponse)
-	body := gap.Body{Type: gap.ToolUnchecked, Client: gap.CleanClient(req.GetClient())}
-	if err := s.cfg.Approvals.Read(ctx, tenant, cretov1.Consistency_CONSISTENCY_LINEARIZABLE, func(state *approvalapi.State) error {
-		if !s.cfg.IsGateway(ctx) {
-			return status.Error(codes.PermissionDenied, "only an inference gateway can report an unchecked tool")
-		}
-		token, err := registry.ResolveToken(ledger.RegistryView(state.View), nhi.Digest(req.GetToken()), state.NextIndex())
-		if err != nil {
-			return status.Error(codes.NotFound, "the token does not exist")
-		}
-		body.Agent = token.Agent
-		resp.Allowed = !req.GetHasHook() && s.mayRunOtherPrograms(state.View, token)
-		return nil
-	}); err != nil {
-		return nil, err
+// identifySession adds a token's person and a session to a gap, if the feature level allows that.
+func identifySession(v ledger.View, body *gap.Body, token *registry.Token, session nhi.Digest) {
+	if v.Active() < level.Unobserved {
+		return
 	}
-	if resp.GetAllowed() {
-		body.Type = gap.OtherProgram
+	body.Person, body.Session = token.Agent, session
+	if links, _ := registry.Walk(ledger.RegistryView(v), token.Link, v.NextIndex()); len(links) > 0 {
+		body.Person = links[0].Link.Issuer
 	}
-	return resp, s.recordGap(ctx, tenant, body)
 }
 
 // mayRunOtherPrograms is true only for a person's own agent, outside a sandbox, in a team that allows it.
@@ -87,20 +77,33 @@ func (s *Service) mayRunOtherPrograms(v ledger.View, token *registry.Token) bool
 // recordGap commits a gap, unless this node has done so in the current hour.
 func (s *Service) recordGap(ctx context.Context, tenant nhi.ID, body gap.Body) error {
 	key, hour := tenantAgent{tenant, body.Agent}, s.cfg.Now()/int64(time.Hour)
-	switch recorded := s.recent.of(key, hour); {
+	recorded := s.recent.of(key, hour)
+	if !recorded[body] && len(recorded) >= maxGapsPerHour { // further sessions share a gap
+		body.Session = nhi.Digest{}
+	}
+	maps.DeleteFunc(recorded, func(b gap.Body, _ bool) bool { return b.Session != body.Session })
+	switch {
 	case recorded[body]:
 		return nil
 	case len(recorded) >= maxGapsPerHour:
 		return status.Errorf(codes.ResourceExhausted, "the agent has reported %d different gaps in this hour", maxGapsPerHour)
 	}
-	r, err := s.cfg.Submit(ctx, tenant, gap.Kind, canon.MustMarshal(body), nil)
+	if err := s.commit(ctx, tenant, gap.Kind, body); err != nil {
+		return err
+	}
+	s.recent.add(key, hour, body)
+	return nil
+}
+
+// commit commits an event that this node signs.
+func (s *Service) commit(ctx context.Context, tenant nhi.ID, kindName string, body any, addenda ...nhi.Addendum) error {
+	r, err := s.cfg.Submit(ctx, tenant, kindName, canon.MustMarshal(body), addenda)
 	if err != nil {
 		return err
 	}
 	if r.State != ledger.Sequenced && r.State != ledger.Duplicate || !r.Outcome.Accepted() {
-		return errors.Join(fmt.Errorf("%s was not recorded: %s", gap.Kind, r.State), r.Err)
+		return errors.Join(fmt.Errorf("%s was not recorded: %s", kindName, r.State), r.Err)
 	}
-	s.recent.add(key, hour, body)
 	return nil
 }
 
@@ -174,7 +177,7 @@ func (s *Service) latestGaps(state *approvalapi.State) (gaps []*cretov1.Supervis
 			if err != nil {
 				return nil, fmt.Errorf("read event %d: %w", e.Index, err)
 			}
-			if !seen[*body] {
+			if body.Person, body.Session = (nhi.ID{}), (nhi.Digest{}); !seen[*body] {
 				seen[*body] = true
 				gaps = append(gaps, &cretov1.SupervisionGap{Index: e.Index, TimeNs: e.Leaf.Time, Agent: body.Agent[:], Type: body.Type, Client: body.Client})
 			}

@@ -42,6 +42,8 @@ type Service struct {
 	cretov1.UnsafeSupervisionServiceServer
 	cfg    Config
 	recent recentGaps
+
+	recentCalls hourlyCounts
 }
 
 // New returns the service.

@@ -106,7 +106,7 @@ func killSwitched(v ledger.View, members []nhi.ID) bool {
 func (d *Domains) Kinds() []ledger.Kind {
 	metering := slices.Concat(d.endingRequests(d.Meter.Kinds()), withScaleCheck(stripe.GuardMeters(d.Catalog.Kinds())), d.Customers.Kinds())
 	invoicing := slices.Concat(d.Billing.Kinds(), d.Stripe.Kinds())
-	approvals := withKillSwitch(notify.MailInvitations(d.Oversight.Kinds()))
+	approvals := withKillSwitch(notify.MailInvitations(counter.KeepEscapes(d.Oversight.Kinds())))
 	products := slices.Concat(metering, invoicing, d.Calls.Kinds(), approvals, d.Sandbox.Kinds(), d.Messaging.Kinds())
 	people := d.endingRequests(slices.Concat(signin.Kinds(d.Meter), provision.Kinds(d.Meter)))
 	controlRecord := notify.AnnounceWaiting(notify.AnnounceChanges(counter.Kinds()))
@@ -120,7 +120,7 @@ func (d *Domains) Kinds() []ledger.Kind {
 		consent.Kinds(),
 		workload.Kinds(),
 		withErasure(subaccount.Kinds()),
-		gap.Kinds(),
+		counter.KeepEscapes(gap.Kinds()),
 		d.Outbox.Wrap(controlRecord),
 		setuprun.Kinds(),
 		d.Outbox.Wrap(changeRequests),

@@ -78,6 +78,7 @@ var rightsTable = map[string]rightsRow{
 	"workload.bind":        {deputies, `{"name":"w","selector":{"issuer":"https://id.example.com","audience":"a","subject":"s"},"agent":$SPARE,"link":$SPARE_LINK,"actions":["usage"]}`},
 	"workload.exchange":    {nobody, `{"name":"bound","index":$BINDING,"token":$DIGEST}`},
 	"workload.job":         {nobody, `{"name":"bound","agent":$SPARE,"token":$DIGEST,"claims":$DIGEST}`},
+	"approval.unchecked":   {nobody, `{}`},
 	"supervision.gap":      {nobody, `{"agent":$SPARE,"type":"hook_missing"}`},
 	"control.statement":    {nobody, `{}`},
 	"control.statement.v2": {nobody, `{}`},

@@ -3,11 +3,13 @@ package agent
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"net/http"
 	"os"
 	"path/filepath"
+	"sync"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -104,6 +106,9 @@ func (o *runOptions) startWithoutHook(ctx context.Context, env *cmdenv.Env, comm
 	return nil
 }
 
+// gapSession identifies the session of this process in its gaps.
+var gapSession = sync.OnceValue(rand.Text)
+
 // reportGap records a gap in supervision, also after an interrupt.
 func reportGap(ctx context.Context, env *cmdenv.Env, gapType, program string) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), gatewayTimeout)
@@ -114,7 +119,7 @@ func reportGap(ctx context.Context, env *cmdenv.Env, gapType, program string) er
 	}
 	defer cluster.Close()
 	_, err = cretov1.NewSupervisionServiceClient(cluster).ReportSupervisionGap(ctx, &cretov1.ReportSupervisionGapRequest{
-		Tenant: tenant[:], Type: gapType, Client: gap.CleanClient(program),
+		Tenant: tenant[:], Type: gapType, Client: gap.CleanClient(program), Session: gapSession(),
 	})
 	return err
 }

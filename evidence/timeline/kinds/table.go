@@ -224,6 +224,8 @@ func newTable() map[string]Kind {
 			OCSF: "record/recorded a job of workload {name}[, started by {starters}]"},
 		gap.Kind: {Body: gap.Body{},
 			OCSF: "record/recorded the supervision gap {type} of {agent}[ in {client}]"},
+		control.KindUnchecked: {Body: control.UncheckedBody{},
+			OCSF: "record/recorded a tool call for {person} that no hook checked"},
 		control.StatementKind: {Body: struct{}{},
 			OCSF: "record/stated the counts of the control record"},
 		control.StatementKindV2: {Body: struct{}{},

@@ -144,7 +144,7 @@ func (p *page) addEvent(entry *control.Entry, content control.Content) error {
 	if err != nil {
 		return err
 	}
-	body, err := kind.DecodeRequestBody(ev.Body)
+	body, err := control.DecodeCall(ev)
 	if err != nil {
 		return err
 	}

@@ -43,7 +43,12 @@ func factsOf(v ledger.View, leaf *verify.Leaf, payload []byte) (control.Chain, [
 	switch leaf.Kind {
 	case control.KindGap:
 		b := bodyOf[gap.Body](payload)
-		f = control.Facts{Subject: b.Agent, State: b.Type, Name: b.Client}
+		f = control.Facts{Subject: b.Agent, State: b.Type, Name: b.Client, Session: b.Session}
+		if !b.Person.IsZero() {
+			f.People = []nhi.ID{b.Person}
+		}
+	case control.KindUnchecked:
+		f = uncheckedFacts(bodyOf[control.UncheckedBody](payload), leaf.Payload)
 	case control.KindRestored:
 		r := unmarshal[ledger.Restore](payload)
 		f = control.Facts{LostFrom: r.Cutoff, LostTo: r.Resumed}

@@ -107,5 +107,8 @@ func statementV2(v ledger.View, p *progress, newer *progressV2) control.Statemen
 	s.Partial = s.Partial || !newer.EarlierDone
 	s.EscapesFrom = ledger.RaisedAt(v, level.Escapes)
 	s.StatesFrom = newer.StatesFrom
+	if s.CountsUnobserved = v.Active() >= level.Unobserved; s.CountsUnobserved {
+		s.UnobservedFrom = ledger.RaisedAt(v, level.Unobserved)
+	}
 	return s
 }

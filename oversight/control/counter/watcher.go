@@ -19,8 +19,8 @@ type Watcher struct {
 
 // Before links what an event is about to replace, and leaves for After what only this view shows.
 func (Watcher) Before(v ledger.View, e ledger.Effect) ledger.Decision {
-	changes := canChangeState(e)
-	if !changes && !canBePending(e.Event) {
+	changes, budgets := canChangeState(e), writesQuota(v, e)
+	if !changes && !budgets && !canBePending(e.Event) {
 		return ledger.Decision{}
 	}
 	u := newUpdate(v, e.Event, v.NextIndex(), e.Time)
@@ -29,6 +29,9 @@ func (Watcher) Before(v ledger.View, e ledger.Effect) ledger.Decision {
 	}
 	if e.Event.Kind == control.KindRename {
 		u.linkRename(e.Event)
+	}
+	if budgets {
+		u.linkBudgets(e)
 	}
 	if s := pendingState(v, e); s != nil {
 		u.set([]byte{prefixPending}, canon.MustMarshal(s))
@@ -42,11 +45,19 @@ func (w Watcher) After(v ledger.View, e ledger.Effect) ledger.Decision {
 	changes := accepted && canChangeState(e)
 	joins := accepted && e.Leaf.Kind == kind.Join
 	operator, claimed := setuprun.OperatorOf(v, e.Event, e.Time)
-	if !changes && !joins && !claimed && !canBePending(e.Event) && !oversight.Judges(e.Leaf.Kind) {
+	unchecked := accepted && e.Leaf.Kind == control.KindUnchecked
+	step, budgets := accepted && isStep(v, e.Event), writesQuota(v, e)
+	if !changes && !joins && !claimed && !unchecked && !step && !budgets && !canBePending(e.Event) && !oversight.Judges(e.Leaf.Kind) {
 		return ledger.Decision{}
 	}
 	u := newUpdate(v, e.Event, e.Leaf.Index, e.Time)
+	if budgets {
+		budgets, u.announce = u.budgetsOfEvent()
+	}
 	u.countEscape(e)
+	if unchecked {
+		u.countUnchecked(e)
+	}
 	if changes {
 		u.follow(e)
 	}
@@ -60,9 +71,12 @@ func (w Watcher) After(v ledger.View, e ledger.Effect) ledger.Decision {
 	default:
 		u.linkTakeover(s)
 	}
-	recorded := u.advanced || e.Leaf.Kind == control.KindRename || control.IsConfiguration(e.Leaf.Kind)
+	recorded := u.advanced || budgets || e.Leaf.Kind == control.KindRename || control.IsConfiguration(e.Leaf.Kind)
 	if claimed && accepted && recorded {
 		u.append(control.States, 0, &control.State{Type: control.OperatorState, Subject: operator, Actor: u.actor})
+	}
+	if step {
+		u.linkStep(e)
 	}
 	d := ledger.Decision{Writes: u.finish()}
 	if u.announce && w.Announce != nil {

@@ -26,8 +26,10 @@ type ReportSupervisionGapRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Tenant []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	// As in SupervisionGap.
-	Type          string `protobuf:"bytes,2,opt,name=type,proto3" json:"type,omitempty"`
-	Client        string `protobuf:"bytes,3,opt,name=client,proto3" json:"client,omitempty"`
+	Type   string `protobuf:"bytes,2,opt,name=type,proto3" json:"type,omitempty"`
+	Client string `protobuf:"bytes,3,opt,name=client,proto3" json:"client,omitempty"`
+	// Any ID that the reports of one session share, so that the control record counts it once.
+	Session       string `protobuf:"bytes,4,opt,name=session,proto3" json:"session,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -83,6 +85,13 @@ func (x *ReportSupervisionGapRequest) GetClient() string {
 	return ""
 }
 
+func (x *ReportSupervisionGapRequest) GetSession() string {
+	if x != nil {
+		return x.Session
+	}
+	return ""
+}
+
 type ReportSupervisionGapResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -126,7 +135,14 @@ type ReportUncheckedToolRequest struct {
 	Token  []byte `protobuf:"bytes,2,opt,name=token,proto3" json:"token,omitempty"`
 	Client string `protobuf:"bytes,3,opt,name=client,proto3" json:"client,omitempty"`
 	// True if the client is one that can run the hook.
-	HasHook       bool `protobuf:"varint,4,opt,name=has_hook,json=hasHook,proto3" json:"has_hook,omitempty"`
+	HasHook bool `protobuf:"varint,4,opt,name=has_hook,json=hasHook,proto3" json:"has_hook,omitempty"`
+	// The calls of one model response. From feature level 9, the ledger records them.
+	Calls []*RelayedToolCall `protobuf:"bytes,5,rep,name=calls,proto3" json:"calls,omitempty"`
+	// The digest of the client's session or thread, as in an approval request. It can be empty.
+	Conversation []byte `protobuf:"bytes,6,opt,name=conversation,proto3" json:"conversation,omitempty"`
+	// If set, the gateway got no result for the calls, and this is the ID of the model call that
+	// proposed them. The node then records nothing if a hook has seen them.
+	ProposedBy    uint64 `protobuf:"varint,7,opt,name=proposed_by,json=proposedBy,proto3" json:"proposed_by,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -189,6 +205,91 @@ func (x *ReportUncheckedToolRequest) GetHasHook() bool {
 	return false
 }
 
+func (x *ReportUncheckedToolRequest) GetCalls() []*RelayedToolCall {
+	if x != nil {
+		return x.Calls
+	}
+	return nil
+}
+
+func (x *ReportUncheckedToolRequest) GetConversation() []byte {
+	if x != nil {
+		return x.Conversation
+	}
+	return nil
+}
+
+func (x *ReportUncheckedToolRequest) GetProposedBy() uint64 {
+	if x != nil {
+		return x.ProposedBy
+	}
+	return 0
+}
+
+// A tool call that an inference gateway has relayed to its client.
+type RelayedToolCall struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The digest of the model's ID for the call, as in an approval request.
+	Id []byte `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	// The name that the client's hook would report, such as Bash.
+	Tool string `protobuf:"bytes,2,opt,name=tool,proto3" json:"tool,omitempty"`
+	// A JSON object. It is empty if the gateway could not read the arguments.
+	Arguments     []byte `protobuf:"bytes,3,opt,name=arguments,proto3" json:"arguments,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RelayedToolCall) Reset() {
+	*x = RelayedToolCall{}
+	mi := &file_creto_v1_supervision_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RelayedToolCall) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RelayedToolCall) ProtoMessage() {}
+
+func (x *RelayedToolCall) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_supervision_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RelayedToolCall.ProtoReflect.Descriptor instead.
+func (*RelayedToolCall) Descriptor() ([]byte, []int) {
+	return file_creto_v1_supervision_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *RelayedToolCall) GetId() []byte {
+	if x != nil {
+		return x.Id
+	}
+	return nil
+}
+
+func (x *RelayedToolCall) GetTool() string {
+	if x != nil {
+		return x.Tool
+	}
+	return ""
+}
+
+func (x *RelayedToolCall) GetArguments() []byte {
+	if x != nil {
+		return x.Arguments
+	}
+	return nil
+}
+
 type ReportUncheckedToolResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// True if the agent's team lets it run this program without a hook.
@@ -199,7 +300,7 @@ type ReportUncheckedToolResponse struct {
 
 func (x *ReportUncheckedToolResponse) Reset() {
 	*x = ReportUncheckedToolResponse{}
-	mi := &file_creto_v1_supervision_proto_msgTypes[3]
+	mi := &file_creto_v1_supervision_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -211,7 +312,7 @@ func (x *ReportUncheckedToolResponse) String() string {
 func (*ReportUncheckedToolResponse) ProtoMessage() {}
 
 func (x *ReportUncheckedToolResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_supervision_proto_msgTypes[3]
+	mi := &file_creto_v1_supervision_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -224,7 +325,7 @@ func (x *ReportUncheckedToolResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportUncheckedToolResponse.ProtoReflect.Descriptor instead.
 func (*ReportUncheckedToolResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_supervision_proto_rawDescGZIP(), []int{3}
+	return file_creto_v1_supervision_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *ReportUncheckedToolResponse) GetAllowed() bool {
@@ -243,7 +344,7 @@ type ListSupervisionGapsRequest struct {
 
 func (x *ListSupervisionGapsRequest) Reset() {
 	*x = ListSupervisionGapsRequest{}
-	mi := &file_creto_v1_supervision_proto_msgTypes[4]
+	mi := &file_creto_v1_supervision_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -255,7 +356,7 @@ func (x *ListSupervisionGapsRequest) String() string {
 func (*ListSupervisionGapsRequest) ProtoMessage() {}
 
 func (x *ListSupervisionGapsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_supervision_proto_msgTypes[4]
+	mi := &file_creto_v1_supervision_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -268,7 +369,7 @@ func (x *ListSupervisionGapsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSupervisionGapsRequest.ProtoReflect.Descriptor instead.
 func (*ListSupervisionGapsRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_supervision_proto_rawDescGZIP(), []int{4}
+	return file_creto_v1_supervision_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *ListSupervisionGapsRequest) GetTenant() []byte {
@@ -289,7 +390,7 @@ type ListSupervisionGapsResponse struct {
 
 func (x *ListSupervisionGapsResponse) Reset() {
 	*x = ListSupervisionGapsResponse{}
-	mi := &file_creto_v1_supervision_proto_msgTypes[5]
+	mi := &file_creto_v1_supervision_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -301,7 +402,7 @@ func (x *ListSupervisionGapsResponse) String() string {
 func (*ListSupervisionGapsResponse) ProtoMessage() {}
 
 func (x *ListSupervisionGapsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_supervision_proto_msgTypes[5]
+	mi := &file_creto_v1_supervision_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -314,7 +415,7 @@ func (x *ListSupervisionGapsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSupervisionGapsResponse.ProtoReflect.Descriptor instead.
 func (*ListSupervisionGapsResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_supervision_proto_rawDescGZIP(), []int{5}
+	return file_creto_v1_supervision_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *ListSupervisionGapsResponse) GetGaps() []*SupervisionGap {
@@ -350,7 +451,7 @@ type SupervisionGap struct {
 
 func (x *SupervisionGap) Reset() {
 	*x = SupervisionGap{}
-	mi := &file_creto_v1_supervision_proto_msgTypes[6]
+	mi := &file_creto_v1_supervision_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -362,7 +463,7 @@ func (x *SupervisionGap) String() string {
 func (*SupervisionGap) ProtoMessage() {}
 
 func (x *SupervisionGap) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_supervision_proto_msgTypes[6]
+	mi := &file_creto_v1_supervision_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -375,7 +476,7 @@ func (x *SupervisionGap) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SupervisionGap.ProtoReflect.Descriptor instead.
 func (*SupervisionGap) Descriptor() ([]byte, []int) {
-	return file_creto_v1_supervision_proto_rawDescGZIP(), []int{6}
+	return file_creto_v1_supervision_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *SupervisionGap) GetIndex() uint64 {
@@ -424,17 +525,26 @@ var File_creto_v1_supervision_proto protoreflect.FileDescriptor
 
 const file_creto_v1_supervision_proto_rawDesc = "" +
 	"\n" +
-	"\x1acreto/v1/supervision.proto\x12\bcreto.v1\x1a\x1bbuf/validate/validate.proto\x1a\x15creto/v1/common.proto\"}\n" +
+	"\x1acreto/v1/supervision.proto\x12\bcreto.v1\x1a\x1bbuf/validate/validate.proto\x1a\x15creto/v1/common.proto\"\xa1\x01\n" +
 	"\x1bReportSupervisionGapRequest\x12\x1f\n" +
 	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12\x1b\n" +
 	"\x04type\x18\x02 \x01(\tB\a\xbaH\x04r\x02\x18 R\x04type\x12 \n" +
-	"\x06client\x18\x03 \x01(\tB\b\xbaH\x05r\x03\x18\x80\x02R\x06client\"\x1e\n" +
-	"\x1cReportSupervisionGapResponse\"\x99\x01\n" +
+	"\x06client\x18\x03 \x01(\tB\b\xbaH\x05r\x03\x18\x80\x02R\x06client\x12\"\n" +
+	"\asession\x18\x04 \x01(\tB\b\xbaH\x05r\x03\x18\x80\x02R\asession\"\x1e\n" +
+	"\x1cReportSupervisionGapResponse\"\xa3\x02\n" +
 	"\x1aReportUncheckedToolRequest\x12\x1f\n" +
 	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12\x1d\n" +
 	"\x05token\x18\x02 \x01(\fB\a\xbaH\x04z\x02h R\x05token\x12 \n" +
 	"\x06client\x18\x03 \x01(\tB\b\xbaH\x05r\x03\x18\x80\x02R\x06client\x12\x19\n" +
-	"\bhas_hook\x18\x04 \x01(\bR\ahasHook\"7\n" +
+	"\bhas_hook\x18\x04 \x01(\bR\ahasHook\x12:\n" +
+	"\x05calls\x18\x05 \x03(\v2\x19.creto.v1.RelayedToolCallB\t\xbaH\x06\x92\x01\x03\x10\x80\bR\x05calls\x12+\n" +
+	"\fconversation\x18\x06 \x01(\fB\a\xbaH\x04z\x02\x18 R\fconversation\x12\x1f\n" +
+	"\vproposed_by\x18\a \x01(\x04R\n" +
+	"proposedBy\"f\n" +
+	"\x0fRelayedToolCall\x12\x17\n" +
+	"\x02id\x18\x01 \x01(\fB\a\xbaH\x04z\x02h R\x02id\x12\x1c\n" +
+	"\x04tool\x18\x02 \x01(\tB\b\xbaH\x05r\x03\x18\x80\x02R\x04tool\x12\x1c\n" +
+	"\targuments\x18\x03 \x01(\fR\targuments\"7\n" +
 	"\x1bReportUncheckedToolResponse\x12\x18\n" +
 	"\aallowed\x18\x01 \x01(\bR\aallowed\"=\n" +
 	"\x1aListSupervisionGapsRequest\x12\x1f\n" +
@@ -467,31 +577,33 @@ func file_creto_v1_supervision_proto_rawDescGZIP() []byte {
 	return file_creto_v1_supervision_proto_rawDescData
 }
 
-var file_creto_v1_supervision_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
+var file_creto_v1_supervision_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
 var file_creto_v1_supervision_proto_goTypes = []any{
 	(*ReportSupervisionGapRequest)(nil),  // 0: creto.v1.ReportSupervisionGapRequest
 	(*ReportSupervisionGapResponse)(nil), // 1: creto.v1.ReportSupervisionGapResponse
 	(*ReportUncheckedToolRequest)(nil),   // 2: creto.v1.ReportUncheckedToolRequest
-	(*ReportUncheckedToolResponse)(nil),  // 3: creto.v1.ReportUncheckedToolResponse
-	(*ListSupervisionGapsRequest)(nil),   // 4: creto.v1.ListSupervisionGapsRequest
-	(*ListSupervisionGapsResponse)(nil),  // 5: creto.v1.ListSupervisionGapsResponse
-	(*SupervisionGap)(nil),               // 6: creto.v1.SupervisionGap
-	(*ReadInfo)(nil),                     // 7: creto.v1.ReadInfo
+	(*RelayedToolCall)(nil),              // 3: creto.v1.RelayedToolCall
+	(*ReportUncheckedToolResponse)(nil),  // 4: creto.v1.ReportUncheckedToolResponse
+	(*ListSupervisionGapsRequest)(nil),   // 5: creto.v1.ListSupervisionGapsRequest
+	(*ListSupervisionGapsResponse)(nil),  // 6: creto.v1.ListSupervisionGapsResponse
+	(*SupervisionGap)(nil),               // 7: creto.v1.SupervisionGap
+	(*ReadInfo)(nil),                     // 8: creto.v1.ReadInfo
 }
 var file_creto_v1_supervision_proto_depIdxs = []int32{
-	6, // 0: creto.v1.ListSupervisionGapsResponse.gaps:type_name -> creto.v1.SupervisionGap
-	7, // 1: creto.v1.ListSupervisionGapsResponse.read:type_name -> creto.v1.ReadInfo
-	0, // 2: creto.v1.SupervisionService.ReportSupervisionGap:input_type -> creto.v1.ReportSupervisionGapRequest
-	2, // 3: creto.v1.SupervisionService.ReportUncheckedTool:input_type -> creto.v1.ReportUncheckedToolRequest
-	4, // 4: creto.v1.SupervisionService.ListSupervisionGaps:input_type -> creto.v1.ListSupervisionGapsRequest
-	1, // 5: creto.v1.SupervisionService.ReportSupervisionGap:output_type -> creto.v1.ReportSupervisionGapResponse
-	3, // 6: creto.v1.SupervisionService.ReportUncheckedTool:output_type -> creto.v1.ReportUncheckedToolResponse
-	5, // 7: creto.v1.SupervisionService.ListSupervisionGaps:output_type -> creto.v1.ListSupervisionGapsResponse
-	5, // [5:8] is the sub-list for method output_type
-	2, // [2:5] is the sub-list for method input_type
-	2, // [2:2] is the sub-list for extension type_name
-	2, // [2:2] is the sub-list for extension extendee
-	0, // [0:2] is the sub-list for field type_name
+	3, // 0: creto.v1.ReportUncheckedToolRequest.calls:type_name -> creto.v1.RelayedToolCall
+	7, // 1: creto.v1.ListSupervisionGapsResponse.gaps:type_name -> creto.v1.SupervisionGap
+	8, // 2: creto.v1.ListSupervisionGapsResponse.read:type_name -> creto.v1.ReadInfo
+	0, // 3: creto.v1.SupervisionService.ReportSupervisionGap:input_type -> creto.v1.ReportSupervisionGapRequest
+	2, // 4: creto.v1.SupervisionService.ReportUncheckedTool:input_type -> creto.v1.ReportUncheckedToolRequest
+	5, // 5: creto.v1.SupervisionService.ListSupervisionGaps:input_type -> creto.v1.ListSupervisionGapsRequest
+	1, // 6: creto.v1.SupervisionService.ReportSupervisionGap:output_type -> creto.v1.ReportSupervisionGapResponse
+	4, // 7: creto.v1.SupervisionService.ReportUncheckedTool:output_type -> creto.v1.ReportUncheckedToolResponse
+	6, // 8: creto.v1.SupervisionService.ListSupervisionGaps:output_type -> creto.v1.ListSupervisionGapsResponse
+	6, // [6:9] is the sub-list for method output_type
+	3, // [3:6] is the sub-list for method input_type
+	3, // [3:3] is the sub-list for extension type_name
+	3, // [3:3] is the sub-list for extension extendee
+	0, // [0:3] is the sub-list for field type_name
 }
 
 func init() { file_creto_v1_supervision_proto_init() }
@@ -506,7 +618,7 @@ func file_creto_v1_supervision_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_creto_v1_supervision_proto_rawDesc), len(file_creto_v1_supervision_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   7,
+			NumMessages:   8,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -33,7 +33,7 @@ type SupervisionServiceClient interface {
 	// ReportSupervisionGap records that a session of the token's agent is not checked, or may not be.
 	// For the type other_program, it is denied unless the agent's team allows that.
 	ReportSupervisionGap(ctx context.Context, in *ReportSupervisionGapRequest, opts ...grpc.CallOption) (*ReportSupervisionGapResponse, error)
-	// ReportUncheckedTool records that a gateway got a tool's result without a decision. It needs the
+	// ReportUncheckedTool records that a gateway relayed tool calls that have no decision. It needs the
 	// role inference.
 	ReportUncheckedTool(ctx context.Context, in *ReportUncheckedToolRequest, opts ...grpc.CallOption) (*ReportUncheckedToolResponse, error)
 	// ListSupervisionGaps returns the gaps of the last 24 hours.
@@ -87,7 +87,7 @@ type SupervisionServiceServer interface {
 	// ReportSupervisionGap records that a session of the token's agent is not checked, or may not be.
 	// For the type other_program, it is denied unless the agent's team allows that.
 	ReportSupervisionGap(context.Context, *ReportSupervisionGapRequest) (*ReportSupervisionGapResponse, error)
-	// ReportUncheckedTool records that a gateway got a tool's result without a decision. It needs the
+	// ReportUncheckedTool records that a gateway relayed tool calls that have no decision. It needs the
 	// role inference.
 	ReportUncheckedTool(context.Context, *ReportUncheckedToolRequest) (*ReportUncheckedToolResponse, error)
 	// ListSupervisionGaps returns the gaps of the last 24 hours.

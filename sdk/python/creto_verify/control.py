@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import hashlib
 import os
+from collections import Counter
 from dataclasses import replace
 from typing import Any, BinaryIO
 
 from . import bodies, cbor, events
 from .asked import Asked
 from .bodies import Record
-from .control_format import BY_MAGIC, FRAMES, MAGIC_V3, V1, V2, Version, decode
+from .control_format import BY_MAGIC, FRAMES, MAGIC_V3, V1, V2, Version, decode, read
 from .control_table import (
     ABSENT,
     APPROVALS,
@@ -45,6 +46,8 @@ _MAX_FRAME = 4 << 20
 _FACTS = {"states": "state", "escapes": "escape"}  # the layout by chain, if it is not "facts"
 _FILE_MANAGER_FILES = (".DS_Store", "Thumbs.db", "desktop.ini")
 _REQUEST, _RESTORED, _JOIN = "approval.request", "system.tenant.restored", "identity.join"
+_GAP, _UNCHECKED = "supervision.gap", "approval.unchecked"
+_CALLS = (_REQUEST, _UNCHECKED)
 _STATES_WITH_REASON = ("confirmed", "key")
 _STATE_KINDS = ("policy.publish", "team.set", "approver.set", "admin.role.set", "access.rules", "access.person", "access.scim_member")
 _TIMELESS_STATES = ("quota.account.rename", "earlier")  # they are selected also after the period
@@ -74,11 +77,22 @@ def _addendum_digest(addendum: Record) -> bytes:
     return hashlib.sha256(b"creto/addendum/v1\0" + addendum.salt + addendum.data).digest()
 
 
+def _call_body(event: Any) -> Record:
+    """Decode the body of a request or an unchecked call."""
+    if event.kind == _UNCHECKED:
+        return read(event.body, "unchecked")
+    return bodies.read(event.body, _REQUEST)
+
+
+def _counted(n: int, singular: str, plural: str) -> str:
+    return f"{n} {singular if n == 1 else plural}"
+
+
 def _replaces_arguments(entry: Record) -> bool:
     """Report whether an entry's copy has a mask, and stands in for arguments that it lacks."""
-    if not entry.event or (event := events.parse_event(entry.event)).kind != _REQUEST:
+    if not entry.event or (event := events.parse_event(entry.event)).kind not in _CALLS:
         return False
-    digest = bodies.read(event.body, _REQUEST).action.arguments
+    digest = _call_body(event).action.arguments
     return bool(digest) and digest not in map(_addendum_digest, entry.addenda) and has_mask(entry.masked)
 
 
@@ -97,6 +111,9 @@ class _Verifier(Prover):
         self.header = self.statement = Record()
         self.first = self.last = 0  # of the requests that opened in the period so far
         self.changes = self.gaps = self.key_uses = 0
+        self.sessions: set[tuple[bytes, bytes | int]] = set()  # that were not observed, by agent
+        self.people: set[bytes] = set()  # of those sessions
+        self.gap_argument_states: Counter[str] = Counter()
         self.two_admins = [False]  # whether that rule was on at the period's start, and after each switch
         self.warnings: list[str] = []
 
@@ -225,9 +242,17 @@ class _Verifier(Prover):
                 self.table.open(link, facts, cells)
             self.table.update(link, facts)
         elif link.kind != _RESTORED:
-            self.gaps += 1
+            self._add_gap(link, facts, cells)
         elif facts.lost_from < self.header.end:
             self._add_unknown(facts.lost_from, facts.lost_to, "restore")
+
+    def _add_gap(self, link: Record, facts: Record, cells: Row) -> None:
+        self.gaps += 1
+        if link.kind in (_GAP, _UNCHECKED) and link.time >= self.statement.unobserved_from:
+            self.sessions.add((facts.subject, facts.session or link.index))
+            self.people.add(facts.people[0] if facts.people else facts.subject)
+        if link.kind == _UNCHECKED and not facts.rules:  # otherwise its escape is counted
+            self.gap_argument_states[cells["arguments_state"]] += 1
 
     def _add_state(self, link: Record, facts: Record) -> None:
         if facts.type == "rename":
@@ -242,23 +267,23 @@ class _Verifier(Prover):
         """Check a selected entry's event and addenda, and return the cells that they yield."""
         link = entry.link
         kind, time = (_REQUEST, facts.requested) if chain == "escapes" else (link.kind, link.time)
-        pruned = kind == _REQUEST and not entry.event and time < self.statement.pruned_before
+        pruned = kind in _CALLS and not entry.event and time < self.statement.pruned_before
         if chain == "states" and facts.type in _STATES_WITH_REASON and not entry.event and len(entry.addenda) == 1:
             require(_addendum_digest(entry.addenda[0]) == facts.reason, "its reason was changed")
             return {}
-        if pruned or chain == "states" or kind not in (_REQUEST, "policy.publish"):
+        if pruned or chain == "states" or kind not in (*_CALLS, "policy.publish"):
             require(not (entry.event or entry.addenda), "it has content that the ledger did not count")
             return {"arguments_state": PRUNED} if pruned else {}
         require(events.payload_digest(entry.event) == facts.payload, "its content is missing or changed")
         event = events.parse_event(entry.event)
         addenda = {_addendum_digest(a): a.data for a in entry.addenda}
         require(addenda.keys() <= set(event.addenda), "its arguments or its origin were changed")
-        if kind != _REQUEST:
+        if kind not in _CALLS:
             return {}
-        body = bodies.read(event.body, _REQUEST)
+        body = _call_body(event)
         if self.version is V1:
             return event_cells(body, addenda)
-        return self.long_arguments.take(link.request, event_cells(body, addenda, whole=True, masked=entry.masked))
+        return self.long_arguments.take(link.request or link.index, event_cells(body, addenda, whole=True, masked=entry.masked))
 
     def _add_unknown(self, begin: int, end: int, cause: str) -> None:
         self.gaps += 1
@@ -270,6 +295,16 @@ class _Verifier(Prover):
         if self.version is V2:
             digests |= {ESCAPES: self.escapes.digest, LONG_ARGUMENTS: self.long_arguments.digest}
         return {name: digest.hexdigest() for name, digest in digests.items()}
+
+    def _session_text(self) -> str:
+        """Count the sessions and people that were not observed."""
+        counted_from = self.statement.unobserved_from
+        if not self.statement.counts_unobserved or counted_from >= self.header.end:
+            return "the sessions and people that were not observed cannot be counted before feature level 9"
+        text = f"{_counted(len(self.sessions), 'session', 'sessions')} of {_counted(len(self.people), 'person', 'people')} reported as not observed"
+        if counted_from > self.header.begin:
+            text += f" since {format_time(counted_from)} (earlier ones cannot be counted)"
+        return text
 
     def _escape_facts(self) -> list[tuple[str, str]]:
         """Count the escapes. The count means little without those who were not observed."""
@@ -284,7 +319,7 @@ class _Verifier(Prover):
             text += f" since {format_time(counted_from)}"
         if causes:
             text += ": " + ", ".join(f"{count} {cause}" for cause, count in sorted(causes.items()))
-        return [("escapes", text), ("unobserved", "not checked: `creto verify` names the teams and agents whose calls did not have to reach it")]
+        return [("escapes", f"{text}; {self._session_text()}"), ("unobserved", "not checked: `creto verify` names the teams and agents whose calls did not have to reach it")]
 
     def _admin_facts(self) -> list[tuple[str, str]]:
         """Say whether one admin was enough, and count the uses of the authority's key."""
@@ -299,7 +334,7 @@ class _Verifier(Prover):
 
     def summarize(self, stated: Entry) -> None:
         report, table, warnings = self.report, self.table, self.warnings
-        argument_states = table.argument_states + self.escapes.argument_states
+        argument_states = table.argument_states + self.escapes.argument_states + self.gap_argument_states
         decisions, absent, pruned = table.decisions, argument_states[ABSENT], argument_states[PRUNED]
         masked = sum(count for state, count in argument_states.items() if state.startswith(MASKED))
         digests, unchecked = self._digests(), self.version.unchecked_files
@@ -331,7 +366,7 @@ class _Verifier(Prover):
         counts = ", ".join(f"{decisions[decision]} {label}" for decision, label in labels.items())
         report.facts = [
             ("period", f"{begin} to {end}"),
-            ("record", "INCOMPLETE: it cannot show " + "; ".join(warnings) if warnings else "complete, as counted by a quorum of the nodes"),
+            ("record", "INCOMPLETE: it cannot show " + "; ".join(warnings) if warnings else f"complete, as counted by a quorum of the nodes; {self._session_text()}"),
             *self._escape_facts(),
             ("requests", f"{decisions.total()} needed a second person: {counts}"),
             *([("arguments", f"those of {absent} were erased or withheld")] if absent else []),

@@ -43,12 +43,13 @@ _LAYOUTS = {
     "entry": "1 link:link 2? facts:bytes 3? event:bytes 4? addenda:[addendum] 5? masked:bytes",
     "link": "1 index:uint 2 time:int 3 kind:text 4? request:uint 5 facts:digest",
     "statement": """1 heads:[head] 2? counted_from:int 3? pruned_before:int 4? partial:bool
-        5? escapes_from:int 6? states_from:int""",
+        5? escapes_from:int 6? states_from:int 7? counts_unobserved:bool 8? unobserved_from:int""",
     "facts": """1 leaf:digest 2? payload:digest 3? actor:id 4? subject:id 5? team:id 6? name:text
         7? state:text 8? operation:text 9? resource:text 10? parameters:text 11? rules:[text]
         12? causes:[cause] 13? votes:[counted_vote] 14? roles:[text] 15? groups:[text]
         16? unsupervised:[text] 17? people:[id] 18? other_programs:bool
-        19? lost_from:int 20? lost_to:int""",
+        19? lost_from:int 20? lost_to:int
+        30? session:digest""",
     "counted_vote": "1 human:id 2 choice:text 3 assurance:text 4? standing:bool",
     "cause": "1 role:text 2? human:id 3 index:uint 4? barred:bool",
     "state": """1 type:text 2? subject:id 3? name:text 4? actor:id 5? owner:id 6? parent:id 7? supervision:text
@@ -60,6 +61,9 @@ _LAYOUTS = {
     "delegation": "1 person:id 2? supervised:bool 3? accounts:[id]",
     "escape": """1 leaf:digest 2 payload:digest 3 requested:int 4 agent:id 5 person:id 6? team:id
         7 cause:text 8 operation:text 9 resource:text 10 rules:[text] 11? effects:[text]""",
+    "unchecked": """1 action:action 2 person:id 3? team:id 4? client:text 5 session:digest 6 call:digest
+        7? rules:[text] 8? effects:[text]""",
+    "action": bodies.LAYOUTS["action"],
     "rename": "1 old:text 2 new:text",
     "name": bodies.LAYOUTS["name"],
     "addendum": bodies.LAYOUTS["addendum"],
@@ -68,4 +72,9 @@ _LAYOUTS = {
 
 def decode(data: bytes, layout: str) -> Any:
     """Decode a frame, a statement or a link's facts. Raises DecodeError."""
-    return bodies.read(cbor.decode(data), layout, layouts=_LAYOUTS)
+    return read(cbor.decode(data), layout)
+
+
+def read(value: Any, layout: str) -> Any:
+    """Read a decoded CBOR value. Raises DecodeError."""
+    return bodies.read(value, layout, layouts=_LAYOUTS)

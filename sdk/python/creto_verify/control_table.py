@@ -89,8 +89,8 @@ def _origin_cells(addendum: bytes) -> Row:
 
 
 def event_cells(body: Record, addenda: dict[bytes, bytes], whole: bool = False, masked: bytes = b"") -> Row:
-    """Return the cells that come from an approval.request. Unless whole, it cuts long arguments."""
-    action, cells = body.action, _origin_cells(addenda.get(body.memory, b""))
+    """Return the cells that come from the body of a call's event. Unless whole, it cuts long arguments."""
+    action, cells = body.action, _origin_cells(addenda.get(getattr(body, "memory", b""), b""))
     arguments = addenda.get(action.arguments, masked or None) if action.arguments else action.parameters
     if arguments is None:
         return cells | {"arguments_state": ABSENT}

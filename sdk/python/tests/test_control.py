@@ -281,6 +281,18 @@ class Version1(EveryVersion, unittest.TestCase):
         self.assert_fails(self.verify(), "damaged")
 
 
+class Level9(unittest.TestCase):
+    recorded = "controls-unchecked"
+    setUp, run_main = EveryVersion.setUp, EveryVersion.run_main
+
+    def test_unchecked_calls(self):
+        code, text = self.run_main(self.dir)
+        self.assertEqual(code, 0, text)
+        self.assertRegex(text, r"complete, as counted by a quorum of the nodes; 4 sessions of 1 person reported as not observed")
+        self.assertRegex(text, r"escapes +3 dangerous calls .*3 no-hook; 4 sessions of 1 person")
+        self.assertEqual(json.loads(self.run_main(self.dir, "-o", "json")[1])[0]["controls"]["masked"], 1)
+
+
 class Version2(EveryVersion, unittest.TestCase):
     recorded = "controls-v2"
     checked = ("approvals.csv", "escapes.csv", "long-arguments.txt")

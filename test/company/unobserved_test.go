@@ -1,0 +1,82 @@
+//go:build linux
+
+package company
+
+import (
+	"encoding/json"
+	"errors"
+	"net/http"
+	"strings"
+	"testing"
+
+	"github.com/creto-systems/creto/test/internal/expect"
+	"github.com/creto-systems/creto/test/lane"
+)
+
+// TestUnobservedSessions: Ada force-pushes in two sessions without a hook, and one of them ends with that
+// call. Ben's session ends in the same way, but has the hook. An admin raises and removes their budget.
+func TestUnobservedSessions(t *testing.T) {
+	lane.E2E(t)
+	c := startCompany(t, size{people: len(cast), teams: 2}, trustJobs(t))
+	ada, ben, auditor := c.people["ada"], c.people["ben"], c.hireInto(t, "audrey", "audit")
+	ada.signIn(t)
+	ada.login(t)
+	ben.login(t)
+	auditor.signIn(t)
+	auditor.login(t)
+	auditor.write(t, "trust.txt", readFile(t, c.operator.path("cluster/trust.txt")))
+
+	tools := object{"tools": []object{{"name": "Bash", "input_schema": object{"type": "object"}}}}
+	propose := func(m modelClient, command string) (call object) {
+		t.Helper()
+		var proposal struct{ Content []object }
+		expect.NoError(t, json.Unmarshal([]byte(m.claude(t, "Run: "+command, tools).want(t, http.StatusOK, "tool_use").body), &proposal))
+		return proposal.Content[len(proposal.Content)-1]
+	}
+	hooked := ben.runClaude(t)
+	hooked.wantRuns(t, "git status")
+	wantText(t, hooked.hook(t, "PreToolUse", propose(hooked.modelClient, "git push --force origin hooked")), "is pending")
+
+	hookless := c.modelsAt(c.hosts[0], ada.token)
+	hookless.session = "one-turn"
+	hookless.claude(t, "Run: git push --force origin last-turn", tools, streamed).want(t, http.StatusOK, "tool_use")
+	hookless.session = "two-turns"
+	call := propose(hookless, "git push --force origin with-result")
+	hookless.claude(t, "", tools, object{"messages": []object{
+		{"role": "user", "content": "Push."},
+		{"role": "assistant", "content": []object{call}},
+		{"role": "user", "content": []object{{"type": "tool_result", "tool_use_id": call["id"], "content": "Done."}}},
+	}}).want(t, http.StatusForbidden, "tool_call_unchecked")
+
+	c.admin.loginAs(t, "tenant-admin")
+	c.admin.change(t, "budget set "+ada.team+" 900000USD/month")
+	c.admin.change(t, "budget remove "+ada.team)
+	for _, p := range []*person{c.admin, auditor} {
+		mail := p.awaitMail(t, `(?s)Control escaped: ada@example.com.*with the agent ada-agent: tool.Bash. Rules: destructive-git. Cause: no-hook`)
+		wantNone(t, "the mail", mail.Body, "origin with-result")
+		p.awaitMail(t, "platform-lead@example.com removed the budget of "+ada.team)
+	}
+
+	const sessions = "2 sessions of 1 person reported as not observed"
+	expect.Eventually(t, "the call of the last turn", func() error {
+		if page := auditor.read(t, c.console("/record")); !strings.Contains(page, "2 dangerous calls") || !strings.Contains(page, sessions) {
+			return errors.New(page)
+		}
+		return nil
+	})
+	printed := auditor.creto(t, "audit", "controls", "--out", "record")
+	t.Log(printed)
+	wantText(t, printed, "(no hook checked it: 2); "+sessions)
+	wantOnlyRows(t, auditor.path("record/escapes.csv"), "person cause arguments", "",
+		"ada@example.com|no-hook|git push --force origin with-result", "ada@example.com|no-hook|git push --force origin last-turn")
+	wantOnlyRows(t, auditor.path("record/gaps.csv"), "type person arguments", "^unchecked_call",
+		"unchecked_call|ada@example.com|git push --force origin with-result", "unchecked_call|ada@example.com|git push --force origin last-turn")
+	wantRows(t, auditor.path("record/changes.csv"), "author change",
+		`^platform-lead@example.com\|raised the budget of `+ada.team+` from .* to 900,?000.00 USD per month`,
+		`^platform-lead@example.com\|removed the budget of `+ada.team,
+		`confirmed change request \d+, which platform-lead@example.com sent: removed the budget of `+ada.team)
+	wantOnlyRows(t, auditor.path("record/changes.csv"), "change", `^confirmed change request [^:]*$`)
+	t.Log(readRows(t, auditor.path("record/changes.csv"), "change"))
+	wantText(t, auditor.creto(t, "verify", "record", "--trust", "trust.txt"), "PASS", "a quorum of the nodes; "+sessions)
+	wantText(t, auditor.runPythonVerifier(t, "--trust", "trust.txt", "record").stdout, "PASS", sessions)
+}
