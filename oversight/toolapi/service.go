@@ -44,6 +44,7 @@ type Service struct {
 	recent recentGaps
 
 	recording chan struct{} // full while RecordTools commits
+	recentCalls hourlyCounts
 }
 
 // New returns the service.

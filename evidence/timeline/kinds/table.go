@@ -228,6 +228,8 @@ func newTable() map[string]Kind {
 			OCSF: "record/recorded the supervision gap {type} of {agent}[ in {client}]"},
 		toolcatalog.Kind: {Body: toolcatalog.Body{},
 			OCSF: "record/recorded new or changed tools of the MCP server {name} at {address}"},
+		control.KindUnchecked: {Body: control.UncheckedBody{},
+			OCSF: "record/recorded a tool call for {person} that no hook checked"},
 		control.StatementKind: {Body: struct{}{},
 			OCSF: "record/stated the counts of the control record"},
 		control.StatementKindV2: {Body: struct{}{},
