@@ -219,7 +219,7 @@ func (c *Console) showApproval(r *request) error {
 	return c.render(r, "approval", page{Title: fmt.Sprintf("%s #%d", p.Action.Operation, id), Section: "approvals", Data: p})
 }
 
-// RunFacts returns the task of the request's run, and what the git host says about a push.
+// RunFacts returns the task of the request's run, and the commits of a push.
 func (p *approvalPage) RunFacts() []display.Fact {
 	return append(approvalapi.TaskFacts(p.Detail.GetRunTask()), p.Summary.Facts...)
 }

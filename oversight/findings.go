@@ -122,6 +122,9 @@ func (o *Oversight) Evaluate(v ledger.View, ev *nhi.Event, chain *registry.Chain
 	if v.Active() < level.ToolControl {
 		return q.Decide(&q.Request), "", nil
 	}
+	if o.reportsUnobservedPush(v, q) {
+		return o.recordUnobservedPush(q, chains)
+	}
 	d, f, err := o.evaluateTotals(v, q)
 	if err != nil {
 		return authz.Decision{}, "", err

@@ -64,7 +64,12 @@ var claudeRoutes = []string{
 
 // claudeSettings allows only managed hooks by default, because another could change a call after its check.
 func (f Fleet) claudeSettings() map[string]any {
-	settings := map[string]any{"hooks": localHookSettings(f.Hook.handler(hook.Claude)).Hooks}
+	hooks := localHookSettings(f.Hook.handler(hook.Claude)).Hooks
+	for _, event := range []string{hook.SessionStart, hook.SessionEnd} { // for git's hook, whose absence a tool call records
+		git := handler{Type: "command", Command: f.Hook.Program + " hook claude || true", Timeout: 60, OnFailure: "continue"}
+		hooks[event] = append(hooks[event], hookGroup{Hooks: []handler{git}})
+	}
+	settings := map[string]any{"hooks": hooks}
 	if !f.KeepHooks {
 		settings["allowManagedHooksOnly"] = true
 	}
@@ -78,6 +83,8 @@ func (f Fleet) claudeSettings() map[string]any {
 	}
 	return settings
 }
+
+const pushesNote = "Git's hook needs `creto run`. In other sessions, the ledger records that pushes are not observed."
 
 func (f Fleet) hooksNote() string {
 	if f.KeepHooks {
@@ -97,15 +104,16 @@ func (f Fleet) claudeNotes() []string {
 
 func (f Fleet) codexNotes() []string {
 	if f.GatewayURL != "" {
-		return []string{f.hooksNote(), "The file turns off web search and people's other model providers. " +
+		return []string{f.hooksNote(), pushesNote, "The file turns off web search and people's other model providers. " +
 			"Codex then cannot resume their sessions. Continue one with `creto run -- codex resume ID`."}
 	}
-	return []string{f.hooksNote()}
+	return []string{f.hooksNote(), pushesNote}
 }
 
 func (Fleet) copilotNotes() []string {
 	return []string{
 		"Copilot CLI on the gateway needs `creto run`. Other hooks still run.",
+		pushesNote,
 		"In VS Code, only the session target Copilot loads this file. Local sessions are not supervised.",
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/creto-systems/creto/oversight/githook"
 	"github.com/creto-systems/creto/oversight/hook"
 )
 
@@ -23,6 +24,8 @@ type Hook struct {
 	Wait    *time.Duration // nil means the client's default
 	// Served, if set, handles events in this process where that is as safe as the command.
 	Served *hook.Hook
+	// InstallGit, if set, is called once the client is known to take the hook. It returns the session of git's hook.
+	InstallGit func() githook.Session
 }
 
 // handler is a command hook in the format of both clients, or an HTTP hook of Claude Code.
@@ -73,6 +76,11 @@ func (c *Command) InstallHook(ctx context.Context, client string, h Hook) error 
 	if err := d.installHook(ctx, c, h.handler(hook.Client(client))); err != nil {
 		c.removeTempFile()
 		return err
+	}
+	if h.InstallGit != nil {
+		if session := h.InstallGit(); h.Served != nil {
+			h.Served.GitSession = session
+		}
 	}
 	c.watchHook(client, d.transcripts)
 	return nil

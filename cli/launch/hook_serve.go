@@ -95,7 +95,7 @@ func (c *Command) serveHook(ctx context.Context, h *handler) (err error) {
 		return errors.Join(err, listener.Close())
 	}
 	server := &http.Server{
-		Handler:           &hook.LocalServer{Hook: *c.servedHook, Key: key, SessionDir: c.hookDir},
+		Handler:           &hook.LocalServer{Hook: c.servedHook, Key: key, SessionDir: c.hookDir},
 		TLSConfig:         &tls.Config{Certificates: []tls.Certificate{cert}, MinVersion: tls.VersionTLS12},
 		ReadHeaderTimeout: 30 * time.Second, ErrorLog: log.New(io.Discard, "", 0),
 	}

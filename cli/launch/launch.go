@@ -53,6 +53,8 @@ type Command struct {
 	Gaps []string
 	// OnHookMissing, if set, is called before Supervise cleans up after [ErrHookMissing].
 	OnHookMissing func()
+	// OnEnd, if set, is called with the client's name before Supervise removes the session of git's hook.
+	OnEnd func(client string)
 
 	ownLogin bool // the program calls its own provider
 
@@ -61,6 +63,8 @@ type Command struct {
 
 	servedHook *hook.Hook // see Hook.Served
 	hookDir    string     // the hook's files; removed with tempFile
+
+	git *gitHook // set by InstallGitHook
 
 	sendsStart bool       // the hook's settings have the start event
 	watch      *hookWatch // set by InstallHook
@@ -73,6 +77,9 @@ func (c *Command) removeTempFile() {
 	_ = os.RemoveAll(c.hookDir) // it has no secret
 	if c.watch != nil && c.watch.startFile != "" {
 		_ = os.Remove(c.watch.startFile) // it has no secret either
+	}
+	if c.git != nil {
+		_ = os.RemoveAll(string(c.git.session)) // only its owner can read it
 	}
 	if c.tempFile != "" {
 		_ = os.Remove(c.tempFile) // only its owner can read it

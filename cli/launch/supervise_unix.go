@@ -35,6 +35,9 @@ func (c *Command) Supervise(cleanUp func()) (exitCode int, err error) {
 	if errors.Is(err, ErrHookMissing) && c.OnHookMissing != nil {
 		c.OnHookMissing()
 	}
+	if c.OnEnd != nil {
+		c.OnEnd(c.git.client)
+	}
 	c.removeTempFile()
 	cleanUp()
 	if err != nil {
@@ -60,6 +63,9 @@ func (c *Command) supervise() (syscall.WaitStatus, error) {
 	path, err := exec.LookPath(c.Args[0])
 	if err != nil {
 		return 0, err
+	}
+	if err := c.startGitHook(); err != nil {
+		return 0, fmt.Errorf("install git's hook: %w", err)
 	}
 	stopRelay, err := c.startBedrockRelay()
 	if err != nil {

@@ -121,7 +121,7 @@ func addendum(e *control.Entry, digest nhi.Digest) []byte {
 // commandOf returns the command of a shell call, and otherwise all arguments as JSON.
 func commandOf(operation string, arguments []byte) (text string, isCommand bool) {
 	var members map[string]any // a struct would also accept "Command"
-	if operation == "tool.Bash" && json.Unmarshal(arguments, &members) == nil {
+	if (operation == "tool.Bash" || operation == origin.UnobservedPush) && json.Unmarshal(arguments, &members) == nil {
 		if command, ok := members["command"].(string); ok {
 			return command, true
 		}

@@ -44,6 +44,7 @@ var causeTitles = map[string]string{
 	control.PolicyAllows:   "The policy allowed it",
 	control.OwnerConfirmed: "Only the agent's owner confirmed it",
 	control.OwnerPrompted:  "The client asked only the agent's owner, who may have declined",
+	control.PushUnobserved: "The push ran without git's hook",
 	control.NoTeam:         "The agent had no team",
 	control.TeamRecords:    "The team only recorded",
 	control.TeamOff:        "The team had supervision off",

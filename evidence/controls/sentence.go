@@ -16,6 +16,7 @@ import (
 	"github.com/creto-systems/creto/oversight/amount"
 	"github.com/creto-systems/creto/oversight/control/rules"
 	"github.com/creto-systems/creto/oversight/kind"
+	"github.com/creto-systems/creto/oversight/origin"
 )
 
 // The approver's page has similar sentences. These are separate because a verifier compares the page's bytes.
@@ -46,6 +47,8 @@ var sentences = map[string]string{
 	"tool.MultiEdit":  "Edit a file",
 	"tool.Write":      "Write a file",
 	"git.push":        "Push from a sandbox",
+
+	origin.UnobservedPush: "Push without git's hook",
 }
 
 // sentence says what kind of call it is. A tool's resource is the caller's own account, so it is left out.

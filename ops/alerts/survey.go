@@ -79,7 +79,9 @@ func newSurvey(self string, nodes []doctor.Node, now time.Time) *survey {
 // addGaps adds the gaps that show a fault. A hook that is only unconfirmed is left to the doctor.
 func (s *survey) addGaps(gaps []*cretov1.SupervisionGap, err error) {
 	report := new(doctor.Report)
-	report.CheckHooks(slices.DeleteFunc(slices.Clone(gaps), func(g *cretov1.SupervisionGap) bool { return g.GetType() == gap.HookUnconfirmed }), err)
+	report.CheckHooks(slices.DeleteFunc(slices.Clone(gaps), func(g *cretov1.SupervisionGap) bool {
+		return g.GetType() == gap.HookUnconfirmed || g.GetType() == gap.GitHookMissing
+	}), err)
 	for _, f := range report.Findings {
 		if key := keyOf(f); f.Level == doctor.Warning {
 			f.Fix += ". `creto doctor --tenant-only` names the agents, also those of later sessions"

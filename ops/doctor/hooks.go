@@ -36,6 +36,10 @@ var gapFindings = []struct{ gapType, what, fix string }{
 		gap.HookUnconfirmed, "`creto run` could not confirm that the hook runs",
 		"install the current output of `creto hook settings` on those machines, and update the client",
 	},
+	{
+		gap.GitHookMissing, "a session ran without git's hook, so its pushes were not observed",
+		"start the client with `creto run`, or install the current output of `creto hook settings claude`",
+	},
 	{gap.OtherProgram, "a program ran without a hook, as its team allows", ""},
 }
 

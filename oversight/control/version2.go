@@ -97,7 +97,8 @@ const (
 	NoTeam         = "no-team"
 	PolicyAllows   = "policy-allows"
 	OwnerConfirmed = "owner-confirmed"
-	OwnerPrompted  = "owner-prompted" // the owner may have declined
+	OwnerPrompted  = "owner-prompted"  // the owner may have declined
+	PushUnobserved = "push-unobserved" // git's hook did not see the push
 	Unsupervised   = "unsupervised"
 )
 

@@ -21,12 +21,7 @@ func (s *Summary) pushUpdates(d declarations, rest object, inRun bool) {
 	for _, u := range updates[:min(len(updates), maxListed)] {
 		from, _ := amount.StringOf(u["old"])
 		to, _ := amount.StringOf(u["new"])
-		verb, commits := "move ", fmt.Sprintf(" from %.12s to %.12s", from, to)
-		if isZeroID(u["new"]) {
-			verb, commits = "delete ", fmt.Sprintf(" at %.12s", from)
-		} else if isZeroID(u["old"]) {
-			verb, commits = "create ", fmt.Sprintf(" at %.12s", to)
-		}
+		verb, commits := updatePhrase(from, to)
 		s.write(separator + verb)
 		s.value(d, "", u["ref"], maxPhraseValue)
 		s.write(commits)
@@ -75,7 +70,20 @@ func (s *Summary) pushUpdates(d declarations, rest object, inRun bool) {
 	omit(rest, "updates", "refs", "own_branches", "run_repository", "continues", "sandbox", "template")
 }
 
-// review adds what the git host says about one update.
+// updatePhrase returns the words before and after the ref of an update.
+func updatePhrase(from, to string) (verb, commits string) {
+	switch {
+	case isZero(to):
+		return "delete ", fmt.Sprintf(" at %.12s", from)
+	case isZero(from):
+		return "create ", fmt.Sprintf(" at %.12s", to)
+	}
+	return "move ", fmt.Sprintf(" from %.12s to %.12s", from, to)
+}
+
+func isZero(id string) bool { return strings.Trim(id, "0") == "" }
+
+// review adds the commits that one update adds and discards.
 func (s *Summary) review(r runspec.Review, isNew bool) {
 	ref := strconv.Quote(r.Ref)
 	effect := fmt.Sprintf("%s gains %s, and none is discarded.", ref, count(r.Added, "commit"))

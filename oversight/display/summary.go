@@ -61,7 +61,7 @@ type Summary struct {
 	Where    string   // where a tool call runs, as its client reports; empty if it does not
 	Notes    []string // the raw value of each amount, and who declared its unit
 	Warnings []string
-	Facts    []Fact // what the git host says about a run's push
+	Facts    []Fact // the commits of a push
 	// CoversPush is set if Action and Facts describe all that a run's push does, so a page can fold its parameters.
 	CoversPush bool
 
@@ -88,6 +88,7 @@ func Summarize(r Request) Summary {
 		s.warn("The parameters are not a JSON object.")
 	}
 	s.checkParameters(r.Parameters, members)
+	s.laptopPush(r)
 	if r.Operation == meter.Raise && s.raise(r) {
 		return s
 	}
@@ -149,6 +150,8 @@ func builtinPhrases(operation string, members object) []string {
 		return []string{"start {argv}"}
 	case "tool.Bash":
 		return []string{"run the command {command}"}
+	case origin.UnobservedPush:
+		return []string{"record that {command} has run without a check"}
 	case "tool.Edit", "tool.MultiEdit":
 		return []string{"edit {file_path}"}
 	case "tool.Write":

@@ -14,6 +14,7 @@ import (
 	"github.com/creto-systems/creto/oversight"
 	"github.com/creto-systems/creto/oversight/control"
 	"github.com/creto-systems/creto/oversight/kind"
+	"github.com/creto-systems/creto/oversight/origin"
 	"github.com/creto-systems/creto/oversight/policy"
 	"github.com/creto-systems/creto/oversight/toolinput"
 	"github.com/creto-systems/creto/sandbox/mergerule"
@@ -44,6 +45,9 @@ var builtIn = sync.OnceValue(func() *authz.Engine {
 // Find returns an encoded control.Finding, or nil if the call has not escaped. It has the type of
 // oversight.Config.FindEscape.
 func (finder *Finder) Find(q *oversight.Question, chains []byte) []byte {
+	if q.Action.Operation == origin.UnobservedPush {
+		return canon.MustMarshal(control.Finding{Rules: []string{"destructive-git"}, Effects: toolinput.Describe(&q.Request).Effects})
+	}
 	f := control.Finding{Rules: askedIfEnforced(q, chains)}
 	f.Unenforced = len(f.Rules) > 0
 	if !f.Unenforced {

@@ -23,11 +23,12 @@ const (
 	HookMissing      = "hook_missing"      // `creto run` ended a session that had no hook
 	HookUnconfirmed  = "hook_unconfirmed"  // a session started whose hook cannot show that it runs
 	SettingsReplaced = "settings_replaced" // the client ignores the managed file that installs the hook
+	GitHookMissing   = "git_hook_missing"  // a session's pushes are not observed; from level.PushRefs
 	ToolUnchecked    = "tool_unchecked"    // the gateway got the result of a tool call without a decision
 	OtherProgram     = "other_program"     // a program without a hook ran, as the person's team allows
 )
 
-var types = []string{HookMissing, HookUnconfirmed, SettingsReplaced, ToolUnchecked, OtherProgram}
+var types = []string{HookMissing, HookUnconfirmed, SettingsReplaced, GitHookMissing, ToolUnchecked, OtherProgram}
 
 const maxClient = 64
 
@@ -91,11 +92,11 @@ func (handler) Expire(ledger.View, ledger.Timer, ledger.Stamp) ledger.Decision {
 	return ledger.Decision{}
 }
 
-func (handler) Decide(_ ledger.View, ev *ledger.Event, _ ledger.Stamp) ledger.Decision {
+func (handler) Decide(v ledger.View, ev *ledger.Event, _ ledger.Stamp) ledger.Decision {
 	if !ev.SignerSystem || ev.Signer.Type != registry.Node || ev.Signer.Role != registry.RoleVoter {
 		return ledger.Decision{Outcome: verify.OutcomeUnauthorized}
 	}
-	if _, err := Decode(ev.Event); err != nil {
+	if b, err := Decode(ev.Event); err != nil || b.Type == GitHookMissing && v.Active() < level.PushRefs {
 		return ledger.Decision{Outcome: verify.OutcomeInvalid}
 	}
 	return ledger.Decision{}

@@ -52,7 +52,7 @@ type descriptor struct {
 	// runsOnTimeout means that the client runs a tool whose hook has timed out.
 	runsOnTimeout bool
 	// reportEarlier reports the calls that have ended without an event.
-	reportEarlier func(context.Context, *toolcheck.Checker, runningCalls, *event)
+	reportEarlier func(*Hook, context.Context, *toolcheck.Checker, runningCalls, *event)
 
 	namesServer bool   // an event says which MCP server has its tool
 	hyphen      string // replaces a hyphen of a server's name in the names of its tools
@@ -83,7 +83,7 @@ var descriptors = map[Client]descriptor{
 		canPrompt:     claudeCanPrompt,
 		watched:       func(h *Hook, e *event) bool { return h.Attended == "1" && e.Transcript != "" },
 		showsMessage:  true, // it shortens the reason for a block
-		reportEarlier: reportDeclined,
+		reportEarlier: (*Hook).reportDeclined,
 
 		namesServer: true,
 		hyphen:      "-",

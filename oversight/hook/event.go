@@ -57,6 +57,7 @@ func readEvent(r io.Reader, limit int, client Client) (*event, error) {
 		e.CallID = rand.Text()
 	}
 	switch {
+	case client == Claude && (e.Name == SessionStart || e.Name == SessionEnd) && e.Session != "":
 	case !slices.Contains(claudeEvents, e.Name):
 		return nil, fmt.Errorf("the event %.64q is not about a tool call; install the hook only for %s", e.Name, strings.Join(claudeEvents, ", "))
 	case e.Session == "" || e.CallID == "" || e.Tool == "" || e.Input == nil:
@@ -66,6 +67,17 @@ func readEvent(r io.Reader, limit int, client Client) (*event, error) {
 }
 
 func (e *event) hasObjectInput() bool { return bytes.HasPrefix(e.Input, []byte("{")) }
+
+// command returns the text of a shell command, or "" for another call.
+func (e *event) command() string {
+	var input struct {
+		Command string `json:"command"`
+	}
+	if e.Tool == "Bash" {
+		_ = json.Unmarshal(e.Input, &input) // another form of input has no command
+	}
+	return input.Command
+}
 
 // arguments returns the tool's input as an object. Codex has tools that take plain text.
 func (e *event) arguments() json.RawMessage {

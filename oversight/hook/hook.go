@@ -1,5 +1,6 @@
 // Package hook implements the tool hooks of Claude Code, Codex and Copilot CLI. Before a tool call
-// it obtains Creto's permission, and after the call it reports the outcome.
+// it obtains Creto's permission, and after the call it reports the outcome. It also decides the pushes
+// that package githook observes.
 //
 // The hook only ever blocks a call, or has the client ask its user, who then sees any arguments from an
 // approver. The client's own permission rules and prompts apply to every call that it lets through.
@@ -11,10 +12,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"path/filepath"
 	"strings"
 	"time"
 
+	"github.com/creto-systems/creto/oversight/githook"
 	"github.com/creto-systems/creto/oversight/toolcheck"
 )
 
@@ -42,13 +45,15 @@ type Hook struct {
 	GatewayServers string
 	// Conversation is the value of ConversationVariable, for Copilot CLI.
 	Conversation string
+	// GitSession is the value of githook.SessionVariable, which `creto run` sets.
+	GitSession githook.Session
 	// Getenv, if set, returns the variables that the client gives its hook.
 	Getenv func(name string) string
 	// Version and StartDir are the client's, for a hook that has no variables.
 	Version, StartDir string
 	// Stderr, if set, is told at once that a call waits.
 	Stderr io.Writer
-	// Connect returns a checker that uses StateDir. It is called at most once for each event.
+	// Connect returns a checker that uses StateDir. It can be called several times for one event.
 	Connect func(context.Context) (*toolcheck.Checker, error)
 
 	remote bool // the client's paths are not this machine's
@@ -91,8 +96,16 @@ func (h *Hook) handle(ctx context.Context, e *event, out io.Writer) error {
 	ctx, cancel := context.WithTimeout(ctx, h.Wait+rpcTimeout)
 	defer cancel()
 	calls := runningCalls{filepath.Join(h.StateDir, "running")}
-	if e.Name == preToolUse || e.Name == preSkillCommand {
+	switch {
+	case e.Name == preToolUse || e.Name == preSkillCommand:
 		return h.authorize(ctx, calls, e, out)
+	case h.remote:
+	case e.Name == SessionStart:
+		return h.startGitSession(ctx, e)
+	case e.Name == SessionEnd:
+		return h.RecordPushes(ctx, h.gitSession(e), false)
+	default:
+		defer h.RecordPushes(ctx, h.gitSession(e), false) //nolint:errcheck // the next event tries again
 	}
 	if err := h.report(ctx, calls, e); err != nil {
 		return fmt.Errorf("the hook could not record the outcome of this call: %w. The call was allowed and may have run; check its effect before you repeat it", err)
@@ -115,7 +128,7 @@ func (h *Hook) authorize(ctx context.Context, calls runningCalls, e *event, out 
 	}
 	client := descriptors[h.Client]
 	if client.reportEarlier != nil {
-		client.reportEarlier(ctx, checker, calls, e)
+		client.reportEarlier(h, ctx, checker, calls, e)
 	}
 	from, place := h.locate(ctx, e)
 	call := toolcheck.Call{
@@ -124,6 +137,10 @@ func (h *Hook) authorize(ctx context.Context, calls runningCalls, e *event, out 
 		References: from.References(), Place: place,
 		Announce: h.watched(e), CanPrompt: h.canPrompt(e), ConfirmEdits: true,
 	}
+	if err := h.checkGitHook(ctx, checker, e, from); err != nil {
+		return err
+	}
+	pushes := h.bindPush(ctx, e, from, &call)
 	if h.Stderr != nil {
 		call.Waiting = func(notice string) { fmt.Fprintln(h.Stderr, toolcheck.NotYet+notice) }
 	}
@@ -150,6 +167,9 @@ func (h *Hook) authorize(ctx context.Context, calls runningCalls, e *event, out 
 	if err != nil {
 		calls.remove(e)
 		return failure(errors.Join(err, checker.Report(ctx, execution, false)))
+	}
+	if !h.remote && e.Name == preToolUse {
+		h.addPermit(e, pushes, execution)
 	}
 	if client.lacksCallIDs {
 		return calls.enqueue(e)
@@ -195,12 +215,16 @@ func (h *Hook) report(ctx context.Context, calls runningCalls, e *event) error {
 	if execution == nil {
 		return err
 	}
+	h.removePermit(e, execution)
 	checker, err := h.Connect(ctx)
 	if err != nil {
 		return err
 	}
 	if err := checker.Report(ctx, execution, e.Name == postToolUse); err != nil {
 		return err
+	}
+	if info, err := os.Stat(calls.path(e)); err == nil {
+		h.checkGitTrace(ctx, checker, e, info.ModTime())
 	}
 	calls.remove(e)
 	return nil

@@ -12,7 +12,7 @@ const KeyHeader = "Creto-Hook-Key"
 
 // LocalServer answers the HTTP hook of the same user's Claude Code as the command hook would.
 type LocalServer struct {
-	Hook Hook
+	Hook *Hook // not changed once a request can arrive
 	Key  string
 	// SessionDir has a file with each session's value of AttendedVariable. The default is 0.
 	SessionDir string
@@ -29,7 +29,7 @@ func (s *LocalServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, failure(err).Error(), http.StatusBadRequest)
 		return
 	}
-	h := s.Hook
+	h := *s.Hook
 	h.Attended = cmp.Or(string(readPart(filepath.Join(s.SessionDir, filepath.Base(e.Session)), 1, false)), "0")
 	h.respond(w, r, e)
 }

@@ -28,7 +28,7 @@ func TestLocalServer(t *testing.T) {
 		{"key", "attended", "", time.Minute, []string{`"deny"`, `"systemMessage":"Approval request 7`}},
 	} {
 		fake := &askingCluster{outcome: "pending", owner: []byte(c.owner)}
-		s := &LocalServer{Hook: *fake.hook(t, Claude, ""), Key: "key", SessionDir: t.TempDir()}
+		s := &LocalServer{Hook: fake.hook(t, Claude, ""), Key: "key", SessionDir: t.TempDir()}
 		s.Hook.Wait = c.wait
 		body, err := json.Marshal(event{
 			Name: preToolUse, Session: c.session, CallID: "c", Tool: "Bash", Input: []byte("{}"), Transcript: writeTranscript(t, ""),

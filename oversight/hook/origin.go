@@ -3,7 +3,6 @@ package hook
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"os"
 	"path/filepath"
 	"strings"
@@ -36,13 +35,8 @@ func (h *Hook) locate(ctx context.Context, e *event) (from origin.Origin, place 
 	home, _ := os.UserHomeDir() // without one, only the policy's own patterns exclude it
 	from.Project = findProject(from.Directory, cmp.Or(h.getenv(client.projectVariable), h.StartDir), home)
 
-	var input struct {
-		Command string `json:"command"`
-	}
-	if e.Tool == "Bash" {
-		_ = json.Unmarshal(e.Input, &input) // another form of input has no command
-	}
-	target, known := toolinput.TargetOf(input.Command)
+	command := e.command()
+	target, known := toolinput.TargetOf(command)
 	if !known {
 		return from, from.Directory
 	}
@@ -56,10 +50,10 @@ func (h *Hook) locate(ctx context.Context, e *event) (from origin.Origin, place 
 		from.Branch = checkout.Branch()
 	}
 	place = cmp.Or(from.Repository, checkout.Root, from.Directory)
-	if runsGit.MatchString(input.Command) {
+	if runsGit.MatchString(command) {
 		place += " " + from.Branch
 	}
-	if input.Command != "" && !onlyPushes.MatchString(input.Command) {
+	if command != "" && !onlyPushes.MatchString(command) {
 		place += " " + from.Directory
 	}
 	return from, place

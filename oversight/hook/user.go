@@ -48,7 +48,7 @@ func claudeCanPrompt(h *Hook, e *event) bool {
 
 // reportDeclined reports the earlier calls that ended without an event. Claude Code sends none when its
 // user declines a prompt, but it records an error as the call's result.
-func reportDeclined(ctx context.Context, checker *toolcheck.Checker, calls runningCalls, e *event) {
+func (h *Hook) reportDeclined(ctx context.Context, checker *toolcheck.Checker, calls runningCalls, e *event) {
 	path := e.Transcript
 	if e.Agent != "" {
 		path = filepath.Join(strings.TrimSuffix(path, ".jsonl"), "subagents", "agent-"+e.Agent+".jsonl")
@@ -57,6 +57,7 @@ func reportDeclined(ctx context.Context, checker *toolcheck.Checker, calls runni
 		earlier := &event{Session: e.Session, CallID: id}
 		if execution, _ := calls.get(earlier); execution != nil {
 			calls.remove(earlier)
+			h.removePermit(earlier, execution)
 			if checker.Report(ctx, execution, false) != nil {
 				return // the outcome stays unknown, which must not block this call
 			}

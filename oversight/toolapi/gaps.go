@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/meter"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
@@ -40,6 +41,9 @@ func (s *Service) ReportSupervisionGap(ctx context.Context, req *cretov1.ReportS
 		return nil, status.Error(codes.InvalidArgument, err.Error())
 	}
 	if err := s.cfg.Approvals.Read(ctx, tenant, cretov1.Consistency_CONSISTENCY_LINEARIZABLE, func(state *approvalapi.State) error {
+		if body.Type == gap.GitHookMissing && state.View.Active() < level.PushRefs {
+			return status.Errorf(codes.FailedPrecondition, "%s needs feature level %d", body.Type, level.PushRefs)
+		}
 		if body.Type == gap.OtherProgram && !s.mayRunOtherPrograms(state.View, token) {
 			return status.Error(codes.PermissionDenied, "the agent may run only programs that have a hook")
 		}

@@ -65,6 +65,8 @@ type Call struct {
 	// same Place. Both are optional.
 	References []string
 	Place      string
+	// AnyConversation lets a repeat from another conversation, or from none, continue the request.
+	AnyConversation bool
 	// Wait is how long to wait for approval.
 	Wait time.Duration
 	// StartWithin, if not 0, is how late an approved call may still start. After that, Authorize

@@ -54,7 +54,11 @@ func (a *attempt) findKey() {
 
 // callDigest identifies a call and its repeats. It is stored only with a salt.
 func (a *attempt) callDigest() [sha256.Size]byte {
-	return sha256.Sum256(fmt.Appendf(nil, "%s %q %q %q %s%s", a.Tenant, a.Agent, a.Conversation, a.Operation, a.arguments, a.Place))
+	conversation := a.Conversation
+	if a.AnyConversation {
+		conversation = ""
+	}
+	return sha256.Sum256(fmt.Appendf(nil, "%s %q %q %q %s%s", a.Tenant, a.Agent, conversation, a.Operation, a.arguments, a.Place))
 }
 
 func stateFile(salt string, call [sha256.Size]byte) string {

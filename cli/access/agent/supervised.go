@@ -22,6 +22,7 @@ import (
 	"github.com/creto-systems/creto/internal/shellword"
 	"github.com/creto-systems/creto/nhi/callerteam"
 	"github.com/creto-systems/creto/oversight/gap"
+	"github.com/creto-systems/creto/oversight/githook"
 	"github.com/creto-systems/creto/oversight/hook"
 	"github.com/creto-systems/creto/oversight/origin"
 	"github.com/creto-systems/creto/oversight/policy"
@@ -65,6 +66,7 @@ func (o *runOptions) installHook(ctx context.Context, env *cmdenv.Env, command *
 	self, err := os.Executable()
 	if err == nil {
 		h := launch.Hook{Program: launch.ShortLived + shellword.Quote(self), Wait: o.wait, Served: o.servedHook(ctx, env, command)}
+		h.InstallGit = func() githook.Session { return installGitHook(ctx, env, command, o.client, self) }
 		err = command.InstallHook(ctx, o.client, h)
 	}
 	record := func(gapType string) {

@@ -16,6 +16,7 @@ import (
 
 	"github.com/creto-systems/creto/cli/cmdenv"
 	"github.com/creto-systems/creto/cli/exit"
+	"github.com/creto-systems/creto/oversight/githook"
 	"github.com/creto-systems/creto/oversight/hook"
 	"github.com/creto-systems/creto/oversight/toolcheck"
 )
@@ -75,7 +76,7 @@ runs a tool after that timeout, so its hook blocks the call one minute after --w
 	f := c.Flags()
 	f.DurationVar(&h.Wait, "wait", 0, "how long a call waits for approval before the model is told to repeat it (default 2m, or 25s for codex)")
 	f.StringVar(&h.StateDir, "state-dir", "", "directory that tracks pending and running calls (default creto/hook in the user's cache directory)")
-	c.AddCommand(newSettingsCmd(env))
+	c.AddCommand(newGitCmd(env), newSettingsCmd(env))
 	return c
 }
 
@@ -101,33 +102,49 @@ func run(ctx context.Context, env *cmdenv.Env, h *hook.Hook) error {
 	if h.Wait < 0 || h.Wait > hook.MaxWait {
 		return exit.UsageError(errors.New("--wait must be between 0s and 24h"))
 	}
+	disconnect, err := configure(env, h)
+	if err != nil {
+		return err
+	}
+	defer disconnect()
+	if err := h.Run(ctx, env.In, env.Out); err != nil {
+		fmt.Fprintln(env.Err, err)
+		return &exit.Failure{Code: ExitBlock, Err: err, Silent: true}
+	}
+	return nil
+}
+
+// configure gives a hook its variables, and a connection that it opens when it needs one.
+func configure(env *cmdenv.Env, h *hook.Hook) (disconnect func(), _ error) {
 	if h.StateDir == "" {
 		cache, err := os.UserCacheDir()
 		if err != nil {
-			return exit.LocalError(fmt.Errorf("find the state directory: %w", err), "pass --state-dir")
+			return nil, exit.LocalError(fmt.Errorf("find the state directory: %w", err), "pass --state-dir")
 		}
 		h.StateDir = filepath.Join(cache, hook.CacheSubdir)
 	}
 	h.Attended, h.GatewayServers, h.Stderr = env.Getenv(hook.AttendedVariable), env.Getenv(hook.GatewayVariable), env.Err
 	h.Conversation = env.Getenv(hook.ConversationVariable)
+	h.GitSession = githook.Session(env.Getenv(githook.SessionVariable))
 	h.Getenv = env.Getenv
 	var connection io.Closer
+	var checker *toolcheck.Checker
 	h.Connect = func(ctx context.Context) (*toolcheck.Checker, error) {
+		if checker != nil {
+			return checker, nil
+		}
 		cluster, tenant, err := env.DialAsAgent(ctx)
 		if err != nil {
 			f := cmdenv.Explain(env.Settings.NeedsLogin(err))
 			return nil, errors.New(strings.Join(append([]string{f.Text()}, f.Hints...), "; "))
 		}
 		connection = cluster
-		return &toolcheck.Checker{Cluster: cluster, Tenant: tenant, StateDir: h.StateDir, Timeout: env.Settings.Timeout}, nil
+		checker = &toolcheck.Checker{Cluster: cluster, Tenant: tenant, StateDir: h.StateDir, Timeout: env.Settings.Timeout}
+		return checker, nil
 	}
-	err := h.Run(ctx, env.In, env.Out)
-	if connection != nil {
-		_ = connection.Close() // the decision stands
-	}
-	if err != nil {
-		fmt.Fprintln(env.Err, err)
-		return &exit.Failure{Code: ExitBlock, Err: err, Silent: true}
-	}
-	return nil
+	return func() {
+		if connection != nil {
+			_ = connection.Close() // the decision stands
+		}
+	}, nil
 }

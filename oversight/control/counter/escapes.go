@@ -2,12 +2,14 @@ package counter
 
 import (
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter"
 	"github.com/creto-systems/creto/nhi/callerteam"
 	"github.com/creto-systems/creto/oversight"
 	"github.com/creto-systems/creto/oversight/control"
 	"github.com/creto-systems/creto/oversight/kind"
+	"github.com/creto-systems/creto/oversight/origin"
 )
 
 // countEscape links a request or a claim that the edge found to escape, if its action may now run.
@@ -31,6 +33,8 @@ func (u *update) countEscape(e ledger.Effect) {
 		facts.Person = e.Event.Chain.Root
 	}
 	switch {
+	case action.Operation == origin.UnobservedPush && u.view.Active() >= level.PushRefs:
+		facts.Cause = control.PushUnobserved
 	case finding.Unenforced && team.Supervision != callerteam.Enforce:
 		facts.Cause = control.ReasonOf(team)
 	case e.Leaf.Kind == kind.Claim:

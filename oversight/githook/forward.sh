@@ -1,0 +1,58 @@
+# Git runs this script for every hook in a coding agent's process tree, because core.hooksPath names
+# its directory. It checks a push, and then runs the hook that git would have run. The lines above
+# set $setting, which is the entry of GIT_CONFIG_PARAMETERS that names this directory.
+
+name=${0##*/}
+
+# own_git runs git with the repository's own core.hooksPath.
+own_git() (
+	while :; do
+		case $GIT_CONFIG_PARAMETERS in
+		*"$setting"*) GIT_CONFIG_PARAMETERS="${GIT_CONFIG_PARAMETERS%%"$setting"*}'creto.forward=1'${GIT_CONFIG_PARAMETERS#*"$setting"}" ;;
+		*) break ;;
+		esac
+	done
+	GIT_TRACE2_EVENT=0 exec git "$@" </dev/null
+)
+
+# This fails while git is still creating the repository.
+hooks=$(own_git rev-parse --git-path hooks 2>/dev/null) || hooks=${GIT_DIR:-.git}/hooks
+if [ "$hooks" -ef "${0%/*}" ]; then
+	echo "creto: core.hooksPath names Creto's own hooks in $hooks; unset it in git's configuration" >&2
+	exit 1
+fi
+
+# Git LFS adds its hooks to a repository when it first uses it, but not while this directory replaces
+# them. Without its pre-push hook, a push succeeds and uploads no object.
+case $name in
+pre-push | post-checkout | post-commit | post-merge)
+	if [ ! -e "$hooks/pre-push" ] && command -v git-lfs >/dev/null &&
+		{ [ -d "$(own_git rev-parse --git-common-dir)/lfs" ] || own_git config lfs.storage >/dev/null; }; then
+		own_git lfs update >/dev/null 2>&1 # it replaces no hook of the repository
+	fi
+	;;
+esac
+
+if [ "$name" != pre-push ]; then
+	[ -x "$hooks/$name" ] || exit 0
+	exec "$hooks/$name" "$@"
+fi
+
+updates=$(cat) || exit 1
+print_updates() { [ -z "$updates" ] || printf '%s\n' "$updates"; }
+
+case $2 in
+/* | ./* | ../* | file://*) ;;
+*)
+	session=$(own_git config creto.session)
+	if [ ! -r "$session/check" ]; then
+		echo "creto: nothing was pushed, because the coding agent's session that started this process has ended; push from another shell" >&2
+		exit 1
+	fi
+	print_updates | /bin/sh "$session/check" "$1" "$2" || exit 1
+	;;
+esac
+
+if [ -x "$hooks/pre-push" ]; then
+	print_updates | "$hooks/pre-push" "$@"
+fi

@@ -1,0 +1,171 @@
+package githook
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+
+	"mvdan.cc/sh/v3/syntax"
+
+	"github.com/creto-systems/creto/oversight/origin"
+	"github.com/creto-systems/creto/oversight/toolinput"
+	"github.com/creto-systems/creto/sandbox/egress/gitwire"
+	"github.com/creto-systems/creto/sandbox/runspec"
+)
+
+// Predict returns the push with which a shell command starts. dir is where it runs git, and label names
+// the repository that it pushes to. Old commits are those of the last fetch.
+//
+// The result is nil if the command and the local refs do not tell. It has a destructive update only if the
+// command's text shows that, so an approval of a plain "git push" never covers one.
+func Predict(ctx context.Context, dir, command, label string) *Push {
+	words, ok := leadingPush(command)
+	a := parseArguments(words)
+	if !ok || label == "" || a.unknown || a.moreRefs || a.dryRun {
+		return nil
+	}
+	r := repository{ctx, dir}
+	branch, _ := r.git("symbolic-ref", "--quiet", "--short", "HEAD")
+	remote := a.remote
+	for _, key := range []string{"branch." + branch + ".pushRemote", "remote.pushDefault", "branch." + branch + ".remote"} {
+		if remote == "" {
+			remote, _ = r.git("config", "--get", key)
+		}
+	}
+	remote = cmp.Or(remote, "origin")
+	if len(a.refspecs) == 0 {
+		a.refspecs = []string{r.defaultRefspec(remote, branch)}
+	}
+	var updates []runspec.Update
+	forced := map[string]bool{}
+	for _, refspec := range a.refspecs {
+		if a.deletes {
+			refspec = ":" + refspec
+		}
+		u, ok := r.resolve(remote, refspec, a.leases)
+		if !ok {
+			return nil
+		}
+		updates, forced[u.Ref] = append(updates, u), a.force || isDestructiveRefspec(refspec)
+	}
+	p := &Push{Remote: withoutCredentials(remote), Repository: label}
+	r.describe(p, updates)
+	if len(p.Updates) == 0 || slices.ContainsFunc(p.Updates, func(u origin.Update) bool { return isDestructive(u) && !forced[u.Ref] }) {
+		return nil
+	}
+	return p
+}
+
+// defaultRefspec returns what git pushes if the command names no ref, or "" if that can be several.
+func (r repository) defaultRefspec(remote, branch string) string {
+	_, configured := r.git("config", "--get", "remote."+remote+".push")
+	mirror, _ := r.git("config", "--type=bool", "--get", "remote."+remote+".mirror")
+	if branch == "" || configured || mirror == "true" {
+		return ""
+	}
+	switch mode, _ := r.git("config", "--get", "push.default"); mode {
+	case "", "simple", "current":
+		return "HEAD"
+	case "upstream", "tracking":
+		if upstream, ok := r.git("config", "--get", "branch."+branch+".merge"); ok {
+			return "HEAD:" + upstream
+		}
+	}
+	return ""
+}
+
+// resolve returns the update of one refspec.
+func (r repository) resolve(remote, refspec string, leases map[string]string) (u runspec.Update, ok bool) {
+	source, target, _ := strings.Cut(strings.TrimPrefix(refspec, "+"), ":")
+	if source != "" {
+		if u.New = r.objectID(source); u.New == "" {
+			return u, false
+		}
+	}
+	if u.Ref = target; !strings.HasPrefix(target, "refs/") {
+		local, _ := r.git("rev-parse", "--verify", "--quiet", "--symbolic-full-name", "--end-of-options", cmp.Or(source, target))
+		switch {
+		case target == "":
+			u.Ref = local
+		case strings.HasPrefix(local, "refs/tags/"):
+			u.Ref = "refs/tags/" + target
+		default:
+			u.Ref = "refs/heads/" + target
+		}
+	}
+	branch, isBranch := strings.CutPrefix(u.Ref, "refs/heads/")
+	if lease := cmp.Or(leases[u.Ref], leases[branch]); lease != "" {
+		u.Old = r.objectID(lease)
+	} else if isBranch {
+		u.Old = r.objectID("refs/remotes/" + remote + "/" + branch)
+	} else if source == "" {
+		u.Old = r.objectID(u.Ref) // git does not track a remote's tags
+	}
+	zero := strings.Repeat("0", max(len(u.Old), len(u.New)))
+	u.Old, u.New = cmp.Or(u.Old, zero), cmp.Or(u.New, zero)
+	return u, strings.HasPrefix(u.Ref, "refs/") && !gitwire.IsZero(u.Old+u.New)
+}
+
+// objectID returns the ID that a revision names, or "".
+func (r repository) objectID(revision string) string {
+	if id, ok := r.git("rev-parse", "--verify", "--quiet", "--end-of-options", revision); ok && objectID.MatchString(id) {
+		return id
+	}
+	return ""
+}
+
+// leadingPush returns the arguments of a command's "git push" if only "cd" precedes it. Anything else
+// can change the commits first.
+func leadingPush(command string) (args []string, ok bool) {
+	file, err := toolinput.ParseScript(command)
+	if err != nil {
+		return nil, false
+	}
+	done := false
+	syntax.Walk(file, func(n syntax.Node) bool {
+		call, isCall := n.(*syntax.CallExpr)
+		if done || !isCall {
+			return !done
+		}
+		words := literalWords(call)
+		if len(words) > 0 && words[0] == "cd" {
+			return false
+		}
+		for len(words) > 3 && words[1] == "-C" {
+			words = slices.Delete(words, 1, 3)
+		}
+		if done, ok = true, len(words) > 1 && words[0] == "git" && words[1] == "push"; ok {
+			args = words[2:]
+		}
+		return false
+	})
+	return args, ok
+}
+
+// literalWords returns the words of a simple command, or nil if the shell computes one.
+func literalWords(call *syntax.CallExpr) (words []string) {
+	for _, word := range call.Args {
+		var text strings.Builder
+		literal := true
+		syntax.Walk(word, func(n syntax.Node) bool {
+			switch n := n.(type) {
+			case nil, *syntax.Word, *syntax.DblQuoted:
+			case *syntax.SglQuoted:
+				text.WriteString(n.Value)
+				literal = literal && !n.Dollar
+			case *syntax.Lit:
+				text.WriteString(n.Value)
+				literal = literal && !strings.ContainsAny(n.Value, `\*?[{`)
+			default:
+				literal = false
+			}
+			return literal
+		})
+		if !literal {
+			return nil
+		}
+		words = append(words, text.String())
+	}
+	return words
+}

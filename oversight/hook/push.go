@@ -1,0 +1,211 @@
+package hook
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/creto-systems/creto/oversight/githook"
+	"github.com/creto-systems/creto/oversight/origin"
+	"github.com/creto-systems/creto/oversight/toolcheck"
+	"github.com/creto-systems/creto/oversight/toolinput"
+)
+
+const (
+	// predictTimeout limits the local git commands that describe a command's push.
+	predictTimeout = 15 * time.Second
+	// permitLifetime ends the permit of a call whose client never says that it has ended.
+	permitLifetime = 15 * time.Minute
+)
+
+// A permit says which pushes the decision on a running tool call covers. Git's hook reads it.
+type permit struct {
+	// Bindings are those of the push that the call's request showed.
+	Bindings []string `json:"bindings,omitempty"`
+	// Repository is set if policy saw a "git push" whose commits were not known yet. The decision then
+	// covers the pushes to it that are not destructive.
+	Repository string `json:"repository,omitempty"`
+	// Confirmed is true if a person has confirmed or approved the call.
+	Confirmed bool `json:"confirmed,omitempty"`
+}
+
+func (p permit) covers(push *githook.Push) bool {
+	isUnbound := func(binding string) bool { return !slices.Contains(p.Bindings, binding) }
+	return !slices.ContainsFunc(push.Bindings(), isUnbound) || p.Repository == push.Repository && !push.Destructive()
+}
+
+// bindPush makes the request for a shell command show the commits that it pushes, and bind them.
+func (h *Hook) bindPush(ctx context.Context, e *event, from origin.Origin, call *toolcheck.Call) (p permit) {
+	command := e.command()
+	if h.remote || from.Repository == "" || !strings.Contains(command, "push") {
+		return p
+	}
+	target, known := toolinput.TargetOf(command)
+	if !known || !target.Pushes {
+		return p
+	}
+	ctx, cancel := context.WithTimeout(ctx, predictTimeout)
+	defer cancel()
+	home, _ := os.UserHomeDir() // as in locate
+	push := githook.Predict(ctx, absolute(target.Dir, from.Directory, home), command, from.Repository)
+	if push == nil {
+		return permit{Repository: from.Repository}
+	}
+	if exact := pushCall(push, from); command == push.Command() { // it continues the request of git's hook
+		call.Arguments, call.Place, call.AnyConversation = exact.Arguments, exact.Place, true
+	} else {
+		call.Place += " " + push.Digest()
+	}
+	call.References = append(call.References, origin.PushReferences(push.Updates)...)
+	return permit{Bindings: push.Bindings()}
+}
+
+// pushCall returns the request for a push. It is the shell command that makes exactly that push, so a
+// tenant's rules on commands judge it.
+func pushCall(push *githook.Push, from origin.Origin) toolcheck.Call {
+	from.Repository = push.Repository
+	arguments, _ := json.Marshal(map[string]string{"command": push.Command()}) // strings
+	return toolcheck.Call{
+		Operation: "tool.Bash", Arguments: arguments, Place: push.Digest(), AnyConversation: true, ConfirmEdits: true,
+		References: append(from.References(), origin.PushReferences(push.Updates)...),
+	}
+}
+
+func permitFile(s githook.Session, execution *toolcheck.Execution) string {
+	return filepath.Join(s.CallsDir(), strconv.FormatUint(execution.Request, 10))
+}
+
+// addPermit lets git's hook use the decision on a shell command. A routine call has no permit.
+func (h *Hook) addPermit(e *event, p permit, execution *toolcheck.Execution) {
+	if execution.Edited != nil { // the approver's command can push something else
+		p = permit{}
+	}
+	if p.Confirmed = execution.Approved; e.Tool == "Bash" && (p.Confirmed || p.Bindings != nil || p.Repository != "") {
+		data, _ := json.Marshal(p)                                            // strings and a boolean
+		_ = os.WriteFile(permitFile(h.gitSession(e), execution), data, 0o600) // without it, git's hook asks again
+	}
+}
+
+func (h *Hook) removePermit(e *event, execution *toolcheck.Execution) {
+	if !h.remote {
+		_ = os.Remove(permitFile(h.gitSession(e), execution)) // most calls have none
+	}
+}
+
+func readPermits(s githook.Session) (permits []permit) {
+	entries, _ := os.ReadDir(s.CallsDir()) // without a permit, the push needs its own decision
+	for _, entry := range entries {
+		var p permit
+		info, err := entry.Info()
+		if err == nil && time.Since(info.ModTime()) < permitLifetime &&
+			json.Unmarshal(readPart(filepath.Join(s.CallsDir(), entry.Name()), info.Size(), false), &p) == nil {
+			permits = append(permits, p)
+		}
+	}
+	return permits
+}
+
+// PrePush is git's pre-push hook, which runs in dir with a remote, its URL and the refs as input. It returns
+// nil if the push may go ahead. It never waits for a person, because the command's timeout is unknown.
+func (h *Hook) PrePush(ctx context.Context, dir, remote, url string, input io.Reader) error {
+	ctx, cancel := context.WithTimeout(ctx, predictTimeout+rpcTimeout)
+	defer cancel()
+	parent := h.getenv(githook.ParentVariable)
+	push, err := githook.ReadPush(ctx, dir, remote, url, input)
+	if err != nil {
+		return failure(err)
+	}
+	var note []byte
+	permits := readPermits(h.GitSession)
+	isCovered := slices.ContainsFunc(permits, func(p permit) bool { return p.covers(push) })
+	if len(push.Updates) > 0 && !isCovered && !h.GitSession.IsDryRun(parent) {
+		checker, err := h.Connect(ctx)
+		if err != nil {
+			return failure(err)
+		}
+		call := pushCall(push, h.originOf(dir))
+		// The owner is not asked again about a harmless push of a command that a person has confirmed.
+		call.CanPrompt = !push.Destructive() && slices.ContainsFunc(permits, func(p permit) bool { return p.Confirmed })
+		execution, err := checker.Authorize(ctx, call)
+		switch {
+		case toolcheck.IsPending(err):
+			return fmt.Errorf("%s%s\nNothing was pushed. The request covers only these commits. Tell the user. "+
+				"To wait for the decision and then push them, run exactly this command in %s:\n%s", toolcheck.NotYet, toolcheck.Notice(err), dir, push.Command())
+		case err != nil:
+			return err
+		case execution.Edited != nil:
+			return errors.Join(toolcheck.NotRun("an approver asks for another push: %s", execution.Edited), checker.Report(ctx, execution, false))
+		}
+		checker.Forget(execution)
+		note, _ = json.Marshal(execution) // strings and integers
+	}
+	// Without the mark, a destructive push is recorded as an escape.
+	_ = h.GitSession.MarkSeen(parent, string(note))
+	return nil
+}
+
+// originOf returns the origin of a git command in a working tree.
+func (h *Hook) originOf(dir string) origin.Origin {
+	from := origin.Origin{Client: string(h.Client), Version: h.Version}
+	if filepath.IsAbs(dir) {
+		from.Directory, from.Project, from.Branch = dir, dir, origin.FindCheckout(dir).Branch()
+	}
+	return from
+}
+
+// RecordPushes reads git's trace in a session. It reports the outcome of each push that git's hook has
+// requested, and records an escape for each that went past the hook and may be destructive. What fails
+// stays for the next call. With last, it does not wait for the pushes that still run.
+func (h *Hook) RecordPushes(ctx context.Context, s githook.Session, last bool) (failures error) {
+	for _, trace := range s.EndedPushes(last) {
+		if err := h.recordPush(ctx, trace); err != nil {
+			failures = errors.Join(failures, fmt.Errorf("record `%s`: %w", trace.Command(), err))
+			trace.Retry()
+		} else {
+			trace.Done()
+		}
+	}
+	return failures
+}
+
+func (h *Hook) recordPush(ctx context.Context, trace *githook.Trace) error {
+	if len(trace.Notes) == 0 && !trace.Escaped() {
+		return nil
+	}
+	checker, err := h.Connect(ctx)
+	if err != nil {
+		return err
+	}
+	for _, note := range trace.Notes {
+		if execution := new(toolcheck.Execution); trace.Ended && json.Unmarshal([]byte(note), execution) == nil {
+			_ = checker.Report(ctx, execution, trace.Succeeded) // the outcome otherwise becomes unknown
+		}
+	}
+	if !trace.Escaped() {
+		return nil
+	}
+	from := h.originOf(trace.Dir)
+	if from.Directory != "" {
+		from.Repository = origin.FindCheckout(from.Directory).PushRepository(ctx, trace.Remote())
+	}
+	arguments, _ := json.Marshal(map[string]string{"command": trace.Command()}) // strings
+	execution, err := checker.Authorize(ctx, toolcheck.Call{Operation: origin.UnobservedPush, Arguments: arguments, References: from.References()})
+	switch {
+	case toolcheck.IsPending(err): // below feature level 9, the request is the record
+		return nil
+	case err != nil:
+		return err
+	}
+	if checker.Forget(execution); trace.Ended {
+		_ = checker.Report(ctx, execution, trace.Succeeded) // the escape is recorded
+	}
+	return nil
+}
