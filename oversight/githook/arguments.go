@@ -33,9 +33,10 @@ func parseArguments(words []string) arguments {
 		case !strings.HasPrefix(word, "-"):
 			operands = append(operands, word)
 		case word == "-o", word == "--push-option":
+			a.unknown = a.unknown || len(words) > 0 && strings.HasPrefix(words[0], "-") // a policy takes that for an option
 			words = words[min(1, len(words)):]
 		case name == "--push-option", slices.Contains(plainOptions, word):
-		case len(word) > 2 && strings.Trim(word[1:], "fdnuqv46") == "":
+		case len(word) > 2 && len(word) < 8 && strings.Trim(word[1:], "fdnuqv46") == "":
 			for _, letter := range word[1:] {
 				words = append([]string{"-" + string(letter)}, words...)
 			}

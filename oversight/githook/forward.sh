@@ -1,6 +1,6 @@
 # Git runs this script for every hook in a coding agent's process tree, because core.hooksPath names
 # its directory. It checks a push, and then runs the hook that git would have run. The lines above
-# set $setting, which is the entry of GIT_CONFIG_PARAMETERS that names this directory.
+# set $setting, which is the part of GIT_CONFIG_PARAMETERS that names this directory.
 
 name=${0##*/}
 

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/google/renameio/v2/maybe"
 
@@ -55,7 +56,7 @@ var hookNames = strings.Fields(`applypatch-msg pre-applypatch post-applypatch pr
 var forwardScript string
 
 // earlierSettings matches the settings of an enclosing session.
-var earlierSettings = regexp.MustCompile(`'core\.hooksPath=(?:[^']|'\\'')*/git-hooks-[0-9a-f]+' 'creto\.session=(?:[^']|'\\'')*' ?`)
+var earlierSettings = regexp.MustCompile(`'core\.hooksPath=(?:[^']|'\\'')*/git-hooks-[0-9a-f]+'( 'creto\.(lfs|session)=(?:[^']|'\\'')*')+ ?`)
 
 // Install prepares a session, and returns the variables that the agent's commands need. parameters is
 // their present value of ParametersVariable. [Session.SetCheck] must follow.
@@ -79,7 +80,7 @@ func Install(s Session, stateDir, parameters string) (map[string]string, error) 
 	}
 	parameters = strings.TrimSpace(earlierSettings.ReplaceAllString(parameters, ""))
 	return map[string]string{
-		ParametersVariable:         strings.TrimSpace(parameters + " " + setting("core.hooksPath", hooks) + " " + setting("creto.session", string(s))),
+		ParametersVariable:         strings.TrimSpace(parameters + " " + hookSettings(hooks) + " " + setting("creto.session", string(s))),
 		traceVariable:              s.path("trace"),
 		"GIT_TRACE2_CONFIG_PARAMS": "remote.*.push,remote.*.mirror", // these can force a plain push
 	}, nil
@@ -90,11 +91,21 @@ func setting(key, value string) string {
 	return "'" + key + "=" + strings.ReplaceAll(value, "'", `'\''`) + "'"
 }
 
-func hookScript(dir string) string {
-	return "#!/bin/sh\nsetting=" + shellword.Quote(setting("core.hooksPath", dir)) + "\n\n" + forwardScript
+// hookSettings returns the entries that select a directory of hooks. "git lfs install" would fail on these
+// hooks, or replace them with --force. It reads git's settings line by line, so the second entry gives it
+// another directory, which git never uses. forward.sh installs its hooks in the repository.
+func hookSettings(dir string) string {
+	return setting("core.hooksPath", dir) + " " + setting("creto.lfs", "\ncore.hookspath="+dir+"-lfs")
 }
 
-// writeHooks writes the hooks that are missing or changed. pre-push is the last, so it shows that all exist.
+func hookScript(dir string) string {
+	return "#!/bin/sh\nsetting=" + shellword.Quote(hookSettings(dir)) + "\n\n" + forwardScript
+}
+
+// intactTime is the modification time of the hooks' directory until a file is added, replaced or removed.
+var intactTime = time.Unix(1e9, 0)
+
+// writeHooks writes the hooks that are missing or changed.
 func writeHooks(dir string) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err
@@ -109,7 +120,7 @@ func writeHooks(dir string) error {
 			return err
 		}
 	}
-	return nil
+	return os.Chtimes(dir, intactTime, intactTime)
 }
 
 // Ready reports whether the session has git's hook. It restores the hooks if a cleaner of caches has
@@ -119,8 +130,8 @@ func (s Session) Ready() bool {
 	if err != nil {
 		return false
 	}
-	text, _ := os.ReadFile(filepath.Join(dir, "pre-push"))
-	return string(text) == hookScript(dir) || writeHooks(dir) == nil
+	info, err := os.Stat(dir)
+	return err == nil && info.ModTime().Equal(intactTime) || writeHooks(dir) == nil
 }
 
 // SetCheck says how git's hook runs creto. The variables are stored, because a client or a script can

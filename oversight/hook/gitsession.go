@@ -115,8 +115,8 @@ func (h *Hook) checkGitHook(ctx context.Context, checker *toolcheck.Checker, e *
 	return h.reportGitGap(ctx, checker, e)
 }
 
-// checkGitTrace records a gap if a git command has left no trace since it started. The client's settings
-// or its sandbox then keep the session's variables or its directory from git.
+// checkGitTrace records a gap if a git command in such a repository has left no trace. The client's
+// settings or its sandbox then keep the session's variables or its directory from git.
 func (h *Hook) checkGitTrace(ctx context.Context, checker *toolcheck.Checker, e *event, started time.Time) {
 	var input struct {
 		Background bool `json:"run_in_background"`
@@ -124,7 +124,7 @@ func (h *Hook) checkGitTrace(ctx context.Context, checker *toolcheck.Checker, e 
 	if h.remote || e.Name != postToolUse || !strings.HasPrefix(e.command(), "git ") || !h.gitSession(e).UntracedSince(started) {
 		return
 	}
-	if json.Unmarshal(e.Input, &input) == nil && !input.Background {
+	if json.Unmarshal(e.Input, &input) == nil && !input.Background && filepath.IsAbs(e.Dir) && origin.FindCheckout(e.Dir).Repository() != "" {
 		_ = h.reportGitGap(ctx, checker, e) // the next git command tries again
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/creto-systems/creto/oversight/githook"
 	"github.com/creto-systems/creto/oversight/hook"
 	"github.com/creto-systems/creto/oversight/toolcheck"
 	creto "github.com/creto-systems/creto/sdk/go"
@@ -60,6 +61,10 @@ func startCoders(ctx context.Context, g *gateway) (coders []*coder, err error) {
 		c.hook = hook.Hook{
 			Client: hook.Claude, Version: claudeVersion, StateDir: checker.StateDir,
 			Connect: func(context.Context) (*toolcheck.Checker, error) { return checker, nil },
+		}
+		c.hook.GitSession = githook.Session(filepath.Join(home, "git"))
+		if _, err := githook.Install(c.hook.GitSession, checker.StateDir, ""); err != nil {
+			return coders, errors.Join(err, c.cluster.Close())
 		}
 		c.conversation = &codingSession{random: rand.New(rand.NewPCG(1, uint64(i))), messages: true, script: "tool=tool_0 delay=10ms cache_read=2000"}
 		c.conversation.restart(0)

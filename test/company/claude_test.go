@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -130,8 +131,15 @@ func (s *claudeSession) bash(t *testing.T, command string) (refusal string) {
 	outcome := object{"type": "tool_result", "tool_use_id": call["id"], "content": "Done."}
 	if refusal = s.hook(t, "PreToolUse", call); refusal != "" {
 		outcome["is_error"], outcome["content"] = true, "PreToolUse:Bash hook error: "+refusal
-	} else if failure := s.hook(t, "PostToolUse", call); failure != "" {
-		t.Fatal(failure)
+	} else {
+		if strings.HasPrefix(command, "git ") && s.dir != "" { // a git command without a trace is a gap
+			git := exec.CommandContext(t.Context(), "git", "version")
+			git.Env = s.env
+			expect.NoError(t, git.Run())
+		}
+		if failure := s.hook(t, "PostToolUse", call); failure != "" {
+			t.Fatal(failure)
+		}
 	}
 	s.claude(t, "", tools, object{"messages": []object{
 		{"role": "user", "content": prompt},

@@ -1,0 +1,74 @@
+//go:build linux
+
+package company
+
+import (
+	"crypto/rand"
+	"os/exec"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/creto-systems/creto/test/fakes/githost"
+	"github.com/creto-systems/creto/test/lane"
+)
+
+// TestHiddenPushes: Ada's agent force-pushes through an alias, and then without git's hook. Ben sees and
+// approves the commits of the first. The auditor finds the second among the escapes.
+func TestHiddenPushes(t *testing.T) {
+	lane.E2E(t)
+	lane.Program(t, "git")
+	c := startCompany(t, size{people: len(cast), teams: 2})
+	ada, ben, auditor := c.people["ada"], c.people["ben"], c.hireInto(t, "pilar", "audit")
+	ada.login(t)
+	ben.signIn(t)
+	ada.signIn(t)
+	session := ada.runClaude(t)
+	session.dir = t.TempDir()
+	// With this stand-in for ssh, git does not take the remote for a directory.
+	git := append(githost.Env(), "GIT_SSH_VARIANT=simple", `GIT_SSH_COMMAND=sh -c 'unset GIT_CONFIG_PARAMETERS; eval "$2"' ssh`)
+	shell := func(env []string, script string) string {
+		cmd := exec.CommandContext(t.Context(), "sh", "-c", script)
+		cmd.Dir, cmd.Env = session.dir, slices.Concat(env, git)
+		out, _ := cmd.CombinedOutput() // the story checks the output
+		return strings.TrimSpace(string(out))
+	}
+	// run has Ada confirm a command in the console, and runs it.
+	run := func(command string) string {
+		t.Helper()
+		call := func() object { return object{"id": rand.Text(), "name": "Bash", "input": object{"command": command}} }
+		ada.decide(t, find(t, session.hook(t, "PreToolUse", call()), `Approval request (\d+) is pending`), "approve")
+		repeat := call()
+		if refusal := session.hook(t, "PreToolUse", repeat); refusal != "" {
+			t.Fatal(refusal)
+		}
+		defer session.hook(t, "PostToolUse", repeat)
+		return shell(session.env, command)
+	}
+	shell(nil, `git init -q -b main . && git init -q --bare shop.git && git remote add origin git.example.com:shop.git && git config alias.pf 'push -f' &&
+		git commit -q --allow-empty -m 'Fix the cart' && git push -qu origin main && git commit -q --allow-empty --amend -m 'Start over'`)
+	wantRemote := func(subject string) {
+		t.Helper()
+		if got := shell(nil, "git -C shop.git log -1 --format=%s main"); got != subject {
+			t.Fatalf("got the commit %q on the remote, want %q", got, subject)
+		}
+	}
+
+	request := find(t, run("git pf"), `Approval request (\d+)`)
+	wantRemote("Fix the cart")
+	wantText(t, ben.awaitMail(t, "git push --force-with-lease|tool.Bash").Body, request)
+	wantText(t, ben.decide(t, request, "approve"), "git.example.com/shop", "discards 1 commit", "Fix the cart", "Start over")
+	run("git pf")
+	wantRemote("Start over")
+
+	shell(nil, "git commit -q --allow-empty --amend -m Unseen")
+	run("git pf --no-verify")
+	wantRemote("Unseen")
+	auditor.login(t)
+	auditor.write(t, "trust.txt", readFile(t, c.operator.path("cluster/trust.txt")))
+	auditor.creto(t, "audit", "controls", "--out", "record")
+	wantOnlyRows(t, auditor.path("record/escapes.csv"), "agent cause repository arguments", "", "ada-agent|push-unobserved|git.example.com/shop|git push -f --no-verify")
+	wantRows(t, auditor.path("record/approvals.csv"), "request decision outcome", "^"+request+`\|approved\|executed$`)
+	wantOnlyRows(t, auditor.path("record/gaps.csv"), "type", "git_hook_missing")
+	wantText(t, auditor.creto(t, "verify", "record", "--trust", "trust.txt"), "PASS")
+}
