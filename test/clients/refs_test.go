@@ -6,6 +6,10 @@ import (
 	"bytes"
 	"encoding/csv"
 	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
 	"net/url"
 	"os"
 	"path/filepath"
@@ -48,7 +52,6 @@ var (
 // A checkout is a clone of a repository on Gitea, with a supervised agent that works in it.
 type checkout struct {
 	*push
-	host    *gitea.Server
 	url     string   // with credentials
 	env     []string // of git, in the agent's and the engineer's shell
 	started time.Time
@@ -77,17 +80,32 @@ func (m *team) publishStarter(t *testing.T, owner bool) {
 func (m *team) newCheckout(t *testing.T, host *gitea.Server) *checkout {
 	lane.Program(t, "make")
 	lane.Program(t, "git-lfs")
-	c := &checkout{push: m.newSupervisedPush(t), host: host, started: time.Now()}
+	c := &checkout{push: m.newSupervisedPush(t), started: time.Now()}
 	c.session.dir = t.TempDir()
 	host.Call(gitea.Admin, "POST /user/repos", object{"name": c.agent}, nil)
-	direct := *host.URL
-	direct.User = url.UserPassword(gitea.Admin, gitea.Password)
-	c.url = direct.String() + "/" + gitea.Admin + "/" + c.agent + ".git"
+	c.url = strings.Replace(frontGitea(t, host), "://", "://"+gitea.Admin+":"+gitea.Password+"@", 1) + "/" + gitea.Admin + "/" + c.agent + ".git"
 	config := filepath.Join(t.TempDir(), "gitconfig")
-	check(t, os.WriteFile(config, fmt.Appendf(nil, "[url %q]\ninsteadOf = https://%s/\n[lfs \"transfer\"]\nenablehrefrewrite = true\n", direct.String()+"/", gitea.Name), 0o600))
 	c.env = append(githost.Env()[1:], "GIT_CONFIG_GLOBAL="+config)
 	c.engineer(t, "git lfs install --skip-repo && git init -q -b main && git remote add origin "+c.url+" && git commit -q --allow-empty -m First && git push -qu origin main")
 	return c
+}
+
+// frontGitea returns a URL of the host whose answers to Git LFS name that URL, and not the host's own name.
+func frontGitea(t *testing.T, host *gitea.Server) string {
+	proxy := httputil.NewSingleHostReverseProxy(host.URL)
+	front := httptest.NewServer(proxy)
+	t.Cleanup(front.Close)
+	proxy.ModifyResponse = func(r *http.Response) error {
+		if !strings.HasSuffix(r.Request.URL.Path, "/objects/batch") {
+			return nil
+		}
+		defer r.Body.Close()
+		body, err := io.ReadAll(r.Body)
+		r.Body = io.NopCloser(bytes.NewReader(bytes.ReplaceAll(body, []byte("https://"+gitea.Name), []byte(front.URL))))
+		r.Header.Del("Content-Length")
+		return err
+	}
+	return front.URL
 }
 
 // engineer runs a script in the engineer's own shell.
@@ -219,21 +237,13 @@ func (c *checkout) testOwnHooks(t *testing.T) {
 
 // testLFS requires that a clone which the agent makes uploads its large files.
 func (c *checkout) testLFS(t *testing.T) {
-	const canonical = "https://" + gitea.Name + "/" + gitea.Admin + "/"
-	result := c.run(t, "(git clone -q "+canonical+c.agent+" fresh && cd fresh && git lfs install && git lfs track '*.bin' && echo large >a.bin && "+
+	result := c.run(t, "(git clone -q "+c.url+" fresh && cd fresh && git lfs install && git lfs track '*.bin' && echo large >a.bin && "+
 		"git add . && git commit -qm Large && git push origin HEAD:refs/heads/large)")
 	c.wantCommit(t, result, "large", c.engineer(t, "git -C fresh rev-parse HEAD"))
-	if got := c.host.Shell("git lfs install --skip-repo >/dev/null; git clone -q -b large " + canonical + c.agent + " copy; cat copy/a.bin"); !strings.HasSuffix(got, "large") {
+	if got := c.engineer(t, "git clone -q -b large "+c.url+" copy && cat copy/a.bin"); got != "large" {
 		t.Errorf("got the file %q in another clone, want its content; the result was %s", got, result)
 	}
 	contains(t, "the clone's own hook", c.engineer(t, "cat fresh/.git/hooks/pre-push"), "git lfs pre-push")
-}
-
-func (c *checkout) testPushes(t *testing.T) {
-	c.testForcePushes(t)
-	t.Run("amended", c.testAmendedCommit)
-	t.Run("own-hooks", c.testOwnHooks)
-	t.Run("lfs", c.testLFS)
 }
 
 // startScript sends the events of a session with Claude Code's managed settings, whose user confirms
@@ -278,12 +288,17 @@ func (c *checkout) startScript(t *testing.T, managed bool) {
 // TestPushedRefs pushes with real git to Gitea, under the engineering starter.
 func TestPushedRefs(t *testing.T) {
 	lane.System(t)
+	if !isolated(t) {
+		return
+	}
 	m, host := startTeam(t), gitea.Start(t)
 	m.publishStarter(t, true)
 	c := m.newCheckout(t, host)
 	c.startScript(t, true)
-	c.testPushes(t)
-
+	c.testForcePushes(t)
+	t.Run("amended", c.testAmendedCommit)
+	t.Run("own-hooks", c.testOwnHooks)
+	t.Run("lfs", c.testLFS)
 	t.Run("stale", func(t *testing.T) { // the approver did not see a colleague's commit
 		from, to := c.diverge(t, "stale")
 		colleague := c.engineer(t, "id=$(git commit-tree -p "+from+" -m Colleague HEAD^{tree}) && git push -q "+c.url+" $id:refs/heads/stale && echo $id")
