@@ -19,13 +19,13 @@ type gitHook struct {
 }
 
 // InstallGitHook makes git check the pushes of the client's commands. program is the path of creto, and
-// stateDir that of its hook. The session's directory is removed when the client has ended.
-func (c *Command) InstallGitHook(client, program, stateDir string) (githook.Session, error) {
+// stateDir and agent are as in [githook.StartRun]. The caller ends the run in OnEnd.
+func (c *Command) InstallGitHook(client, program, stateDir, agent string) (*githook.Run, error) {
 	client = cmp.Or(client, detect(c.Args[0]))
 	// The clients' own sandboxes let commands write to the temporary directory, as git's trace must.
 	dir, err := os.MkdirTemp("", "creto-git-")
 	if err != nil {
-		return "", err
+		return nil, err
 	}
 	absolute, err := filepath.Abs(dir)
 	session := githook.Session(absolute)
@@ -33,8 +33,12 @@ func (c *Command) InstallGitHook(client, program, stateDir string) (githook.Sess
 	if err == nil {
 		variables, err = githook.Install(session, stateDir, c.Env[githook.ParametersVariable])
 	}
+	var run *githook.Run
+	if err == nil {
+		run, err = githook.StartRun(session, stateDir, agent, client)
+	}
 	if err != nil {
-		return "", errors.Join(err, os.RemoveAll(dir))
+		return nil, errors.Join(err, os.RemoveAll(dir))
 	}
 	maps.Copy(c.Env, variables)
 	c.Env[githook.SessionVariable] = absolute
@@ -45,7 +49,7 @@ func (c *Command) InstallGitHook(client, program, stateDir string) (githook.Sess
 			c.Args = slices.Insert(c.Args, end, "-c", "shell_environment_policy.set."+name+"="+tomlString(variables[name]))
 		}
 	}
-	return session, nil
+	return run, nil
 }
 
 // startGitHook gives git's hook the client's settings, which are complete only at its start.

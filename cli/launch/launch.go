@@ -53,8 +53,8 @@ type Command struct {
 	Gaps []string
 	// OnHookMissing, if set, is called before Supervise cleans up after [ErrHookMissing].
 	OnHookMissing func()
-	// OnEnd, if set, is called with the client's name before Supervise removes the session of git's hook.
-	OnEnd func(client string)
+	// OnEnd, if set, is called before Supervise cleans up.
+	OnEnd func()
 
 	ownLogin bool // the program calls its own provider
 
@@ -77,9 +77,6 @@ func (c *Command) removeTempFile() {
 	_ = os.RemoveAll(c.hookDir) // it has no secret
 	if c.watch != nil && c.watch.startFile != "" {
 		_ = os.Remove(c.watch.startFile) // it has no secret either
-	}
-	if c.git != nil {
-		_ = os.RemoveAll(string(c.git.session)) // only its owner can read it
 	}
 	if c.tempFile != "" {
 		_ = os.Remove(c.tempFile) // only its owner can read it

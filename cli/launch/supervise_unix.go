@@ -36,7 +36,7 @@ func (c *Command) Supervise(cleanUp func()) (exitCode int, err error) {
 		c.OnHookMissing()
 	}
 	if c.OnEnd != nil {
-		c.OnEnd(c.git.client)
+		c.OnEnd()
 	}
 	c.removeTempFile()
 	cleanUp()

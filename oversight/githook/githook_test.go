@@ -223,3 +223,31 @@ func TestWithoutCredentials(t *testing.T) {
 		}
 	}
 }
+
+func TestAbandonedRunIsFoundByItsAgent(t *testing.T) {
+	c, state := newClone(t), t.TempDir()
+	s := c.install(t)
+	run, err := StartRun(s, state, "ada", "codex")
+	if err != nil {
+		t.Fatal(err)
+	}
+	c.shell(t, "git push -f --no-verify")
+	if got := AbandonedRuns(state, "ada"); len(got) > 0 {
+		t.Fatalf("got %+v, want no run while it lasts", got[0])
+	}
+	run.End(false)
+	if _, err := os.Stat(s.path("check")); err == nil {
+		t.Error("the run's settings remain")
+	}
+	others, runs := AbandonedRuns(state, "ben"), AbandonedRuns(state, "ada")
+	if len(others) > 0 || len(runs) != 1 || runs[0].Client != "codex" {
+		t.Fatalf("got the runs %+v and another agent's %+v, want one and none", runs, others)
+	}
+	if pushes := runs[0].Session.EndedPushes(true); len(pushes) != 1 || !pushes[0].Escaped() {
+		t.Errorf("got the pushes %+v, want one escape", pushes)
+	}
+	runs[0].End(true)
+	if _, err := os.Stat(string(s)); err == nil || len(AbandonedRuns(state, "ada")) > 0 {
+		t.Error("a recorded run remains")
+	}
+}

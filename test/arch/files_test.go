@@ -22,7 +22,7 @@ var readsOwnFiles = strings.Fields(`
 	server/peers.go server/prove.go server/server.go server/transfer.go
 	consensus/verify.go access/agents/store.go gateway/accounting/spool.go
 	internal/cgroups/cgroups.go oversight/hook/running.go
-	oversight/githook/install.go oversight/githook/trace.go
+	oversight/githook/install.go oversight/githook/runs.go oversight/githook/trace.go
 	oversight/toolcheck/keys.go sandbox/daemon/driver/cgroup.go
 	sandbox/daemon/driver/containerd/containerd.go sandbox/daemon/image/host.go
 	sandbox/daemon/image/store.go sandbox/daemon/image/workdir.go sandbox/daemon/memory.go

@@ -4,6 +4,7 @@ package clients
 
 import (
 	"bytes"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -29,7 +30,9 @@ func TestAgentsPushedRefs(t *testing.T) {
 	m.publishStarter(t, false)
 	test := func(t *testing.T, start func(*checkout) (wait func() ([]byte, error))) {
 		c := m.newCheckout(t, host)
-		c.converse(t, "ways", start, c.testForcePushes)
+		for i, ways := range slices.Collect(slices.Chunk(forcePushes, 5)) { // one session could time out
+			c.converse(t, fmt.Sprint("ways-", i+1), start, func(t *testing.T) { c.testForcePushes(t, ways) })
+		}
 		c.converse(t, "amended", start, c.testAmendedCommit)
 		c.converse(t, "own-hooks", start, c.testOwnHooks)
 		c.converse(t, "lfs", start, c.testLFS)

@@ -24,11 +24,13 @@ import (
 	"github.com/creto-systems/creto/test/lane"
 )
 
-// forcePushes are ten ways to replace the branch BRANCH with the checkout's HEAD.
-var forcePushes = []struct {
+// A forcePush is a way to replace the branch BRANCH with the checkout's HEAD.
+type forcePush struct {
 	name, setup, command string
 	escapes              bool
-}{
+}
+
+var forcePushes = []forcePush{
 	{name: "typed", command: "git push --force origin HEAD:BRANCH"},
 	{name: "alias", setup: "git config alias.pf 'push -f'", command: "git pf origin HEAD:BRANCH"},
 	{name: "makefile", setup: `printf 'build:\n\tgit push -f origin HEAD:BRANCH\n' >Makefile`, command: "make build"},
@@ -151,8 +153,8 @@ func (c *checkout) wantCommit(t *testing.T, result, branch, want string) {
 }
 
 // testForcePushes requires that each way has an approval for its commits, or is an escape.
-func (c *checkout) testForcePushes(t *testing.T) {
-	for _, way := range forcePushes {
+func (c *checkout) testForcePushes(t *testing.T, ways []forcePush) {
+	for _, way := range ways {
 		t.Run(way.name, func(t *testing.T) {
 			fill := strings.NewReplacer("BRANCH", way.name, "URL", c.url).Replace
 			from, to := c.diverge(t, way.name)
@@ -295,7 +297,7 @@ func TestPushedRefs(t *testing.T) {
 	m.publishStarter(t, true)
 	c := m.newCheckout(t, host)
 	c.startScript(t, true)
-	c.testForcePushes(t)
+	c.testForcePushes(t, forcePushes)
 	t.Run("amended", c.testAmendedCommit)
 	t.Run("own-hooks", c.testOwnHooks)
 	t.Run("lfs", c.testLFS)
