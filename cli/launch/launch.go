@@ -53,6 +53,8 @@ type Command struct {
 	Gaps []string
 	// OnHookMissing, if set, is called before Supervise cleans up after [ErrHookMissing].
 	OnHookMissing func()
+	// OnEnd, if set, is called before Supervise cleans up.
+	OnEnd func()
 
 	ownLogin bool // the program calls its own provider
 
@@ -61,6 +63,8 @@ type Command struct {
 
 	servedHook *hook.Hook // see Hook.Served
 	hookDir    string     // the hook's files; removed with tempFile
+
+	git *gitHook // set by InstallGitHook
 
 	sendsStart bool       // the hook's settings have the start event
 	watch      *hookWatch // set by InstallHook

@@ -23,11 +23,12 @@ const (
 	HookMissing      = "hook_missing"      // `creto run` ended a session that had no hook
 	HookUnconfirmed  = "hook_unconfirmed"  // a session started whose hook cannot show that it runs
 	SettingsReplaced = "settings_replaced" // the client ignores the managed file that installs the hook
+	GitHookMissing   = "git_hook_missing"  // a session's pushes are not observed; from level.PushRefs
 	ToolUnchecked    = "tool_unchecked"    // the gateway got the result of a tool call without a decision
 	OtherProgram     = "other_program"     // a program without a hook ran, as the person's team allows
 )
 
-var types = []string{HookMissing, HookUnconfirmed, SettingsReplaced, ToolUnchecked, OtherProgram}
+var types = []string{HookMissing, HookUnconfirmed, SettingsReplaced, GitHookMissing, ToolUnchecked, OtherProgram}
 
 const maxClient = 64
 
@@ -111,5 +112,8 @@ func isValid(v ledger.View, ev *nhi.Event) bool {
 		return err == nil
 	}
 	b, err := Decode(ev)
-	return err == nil && (v.Active() >= level.Unobserved || b.Person.IsZero() && b.Session == nhi.Digest{})
+	if err != nil || b.Type == GitHookMissing && v.Active() < level.PushRefs {
+		return false
+	}
+	return v.Active() >= level.Unobserved || b.Person.IsZero() && b.Session == nhi.Digest{}
 }

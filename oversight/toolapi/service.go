@@ -43,7 +43,7 @@ type Service struct {
 	cfg    Config
 	recent recentGaps
 
-	recording chan struct{} // full while RecordTools commits
+	recording   chan struct{} // full while RecordTools commits
 	recentCalls hourlyCounts
 }
 
