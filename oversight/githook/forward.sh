@@ -15,8 +15,22 @@ own_git() (
 	GIT_TRACE2_EVENT=0 exec git "$@" </dev/null
 )
 
-# This fails while git is still creating the repository.
-hooks=$(own_git rev-parse --git-path hooks 2>/dev/null) || hooks=${GIT_DIR:-.git}/hooks
+# One git command runs many hooks, so the first leaves the repository's directories for the others.
+newline='
+'
+cache=/dev/null key="$GIT_TRACE2_PARENT_SID $PWD $GIT_DIR"
+case $GIT_TRACE2_PARENT_SID:$GIT_TRACE2_EVENT in
+?*:/*/trace) cache=${GIT_TRACE2_EVENT%/trace}/directories ;;
+esac
+if ! [ -r "$cache" ] || ! { IFS= read -r first && IFS= read -r common && IFS= read -r hooks && IFS= read -r last; } <"$cache" ||
+	[ "$first" != "$key" ] || [ "$last" != "$key" ]; then
+	if found=$(own_git rev-parse --git-common-dir --git-path hooks 2>/dev/null); then
+		common=${found%%"$newline"*} hooks=${found#*"$newline"}
+		printf '%s\n' "$key" "$found" "$key" 2>/dev/null >"$cache"
+	else # git is still creating the repository
+		common=${GIT_DIR:-.git} hooks=${GIT_DIR:-.git}/hooks
+	fi
+fi
 if [ "$hooks" -ef "${0%/*}" ]; then
 	echo "creto: core.hooksPath names Creto's own hooks in $hooks; unset it in git's configuration" >&2
 	exit 1
@@ -27,7 +41,7 @@ fi
 case $name in
 pre-push | post-checkout | post-commit | post-merge)
 	if [ ! -e "$hooks/pre-push" ] && command -v git-lfs >/dev/null &&
-		{ [ -d "$(own_git rev-parse --git-common-dir)/lfs" ] || own_git config lfs.storage >/dev/null; }; then
+		{ [ -d "$common/lfs" ] || { [ "$name" = pre-push ] && own_git config lfs.storage >/dev/null; }; }; then
 		own_git lfs update >/dev/null 2>&1 # it replaces no hook of the repository
 	fi
 	;;

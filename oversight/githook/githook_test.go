@@ -200,6 +200,12 @@ func TestHooksAreForwarded(t *testing.T) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 
+	got = c.shell(t, `mkdir -p template/hooks && cp .git/hooks/post-commit template/hooks/post-checkout && rm ran
+		git clone -q -b main --template=template git.example.com:remote.git fresh && cut -c-13 ran`)
+	if got != "post-checkout" {
+		t.Errorf("got %q, want the hook of a new clone", got)
+	}
+
 	// An installer replaces a hook, and then the session ends.
 	if err := os.Rename(s.path("hooks", "post-commit"), s.path("hooks", "post-commit.old")); err != nil || !s.Ready() {
 		t.Fatalf("got %v, want the hooks restored", err)
@@ -210,6 +216,20 @@ func TestHooksAreForwarded(t *testing.T) {
 	got = c.shell(t, "rm ran && git commit -q --allow-empty -m Late && cat ran && ! git push")
 	if !strings.HasPrefix(got, "post-commit") || !strings.Contains(got, "has ended") {
 		t.Errorf("got %q, want the repository's hook, and a refused push", got)
+	}
+}
+
+func TestLFSGetsItsHooks(t *testing.T) {
+	lane.Program(t, "git-lfs")
+	c := newClone(t)
+	s := c.install(t)
+	got := c.shell(t, `git lfs install --local --force >/dev/null && git lfs track '*.bin' >/dev/null && echo large >a.bin
+		git add a.bin && git commit -qm Large && cat .git/hooks/pre-push`)
+	if !strings.Contains(got, "git lfs pre-push") {
+		t.Errorf("got the repository's hook %q, want that of Git LFS", got)
+	}
+	if text, _ := os.ReadFile(s.path("hooks", "pre-push")); !strings.HasSuffix(string(text), forwardScript) {
+		t.Errorf("Git LFS replaced Creto's hook with %q", text)
 	}
 }
 

@@ -31,11 +31,12 @@ const (
 
 // A Session is the private directory of one session of a coding agent. It has:
 //
-//	check   the script that runs `creto hook git` with the session's settings
-//	hooks   a link to git's hooks, which all sessions share
-//	trace/  a file from git for each of its commands
-//	seen/   a file for each push that the hook has seen, named like its trace
-//	calls/  the running tool calls that may push
+//	check        the script that runs `creto hook git` with the session's settings
+//	directories  what forward.sh has last looked up
+//	hooks        a link to git's hooks, which all sessions share
+//	trace/       a file from git for each of its commands
+//	seen/        a file for each push that the hook has seen, named like its trace
+//	calls/       the running tool calls that may push
 type Session string
 
 func (s Session) path(names ...string) string {
