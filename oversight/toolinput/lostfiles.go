@@ -54,7 +54,7 @@ func (s *scan) ownInput(stmt *syntax.Stmt) {
 			switch r.Op {
 			case syntax.RdrIn:
 				read = append(read, s.text(r.Word.Parts, ""))
-			case syntax.RdrOut, syntax.ClbOut, syntax.RdrAll:
+			case syntax.RdrOut, syntax.RdrClob, syntax.RdrAll:
 				truncated = append(truncated, s.text(r.Word.Parts, ""))
 			}
 		}
