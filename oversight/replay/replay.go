@@ -7,6 +7,7 @@
 package replay
 
 import (
+	"bytes"
 	"cmp"
 	"fmt"
 	"slices"
@@ -24,6 +25,7 @@ import (
 	"github.com/creto-systems/creto/nhi/registry"
 	"github.com/creto-systems/creto/oversight"
 	"github.com/creto-systems/creto/oversight/kind"
+	"github.com/creto-systems/creto/oversight/origin"
 	"github.com/creto-systems/creto/oversight/policy"
 )
 
@@ -74,6 +76,12 @@ func (e *entry) referencesDigest() (digest nhi.Digest) {
 		digest = b.Memory
 	}
 	return digest
+}
+
+// reportsPush reports whether the entry records a push that had already run, which no policy decides.
+func (e *entry) reportsPush() bool {
+	return e.Kind == kind.Request && bytes.Contains(e.body, []byte(origin.UnobservedPush)) &&
+		decode[kind.RequestBody](e.body).Action.Operation == origin.UnobservedPush
 }
 
 // decider takes entries in log order.
@@ -166,7 +174,7 @@ func (d *decider) addCall(e *entry) error {
 	if e.Time < d.From { // only for the running totals
 		report = newReport(false)
 	}
-	if !decidedByPolicy(e.Leaf) {
+	if !decidedByPolicy(e.Leaf) || e.reportsPush() {
 		report.Skipped++
 		return nil
 	}
@@ -201,7 +209,7 @@ func (d *decider) addCall(e *entry) error {
 	if current != nil {
 		then = current.decide(c, d.totals)
 	}
-	for _, parser := range []uint32{level.V6, level.V5} { // a tenant's log does not state the feature level
+	for _, parser := range []uint32{level.V8, level.V7, level.V6, level.V5} { // a tenant's log does not state the feature level
 		if !then.readParsed || then.Digest == e.Decision {
 			break
 		}

@@ -20,6 +20,7 @@ import (
 	"github.com/creto-systems/creto/nhi/authz"
 	"github.com/creto-systems/creto/nhi/canon"
 	"github.com/creto-systems/creto/oversight/kind"
+	"github.com/creto-systems/creto/oversight/origin"
 	"github.com/creto-systems/creto/oversight/policy"
 	sandboxkind "github.com/creto-systems/creto/sandbox/kind"
 )
@@ -109,6 +110,23 @@ func TestCopilotFilesCountFromLevelSix(t *testing.T) {
 		l.bash("touch .github/hooks/a.json", func(r *authz.Request) { r.Arguments.Level = level })
 	}
 	want(t, l.replay(t, true, Options{}), 2, Counts{}, Counts{})
+}
+
+func TestCallsOfLevel8KeepTheirEffects(t *testing.T) {
+	l := newTestLog()
+	l.publish(&kind.PublishBody{Hard: permit + `@id("loss") forbid (principal, action == Action::"tool.Bash", resource)
+		when { context.parsed.effects.contains("local-delete") };`})
+	for _, level := range []uint32{8, 9} {
+		l.bash("sort a > a", func(r *authz.Request) { r.Arguments.Level = level })
+	}
+	want(t, l.replay(t, true, Options{}), 2, Counts{}, Counts{})
+}
+
+func TestReportOfAPushIsNotReplayed(t *testing.T) {
+	l := newTestLog()
+	l.publish(&kind.PublishBody{Hard: permit})
+	l.call(origin.UnobservedPush, `{"command":"git push -f"}`, nil)
+	want(t, l.replay(t, true, Options{Draft: &kind.PublishBody{Hard: `@id("none") forbid (principal, action, resource);`}}), 0, nil, nil)
 }
 
 func TestDraft(t *testing.T) {

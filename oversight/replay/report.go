@@ -41,7 +41,7 @@ type Report struct {
 	Total       int       `json:"total"`
 	Changed     int       `json:"changed"`
 	Undecidable int       `json:"undecidable"`
-	Skipped     int       `json:"skipped"`          // refused for another reason than policy; not in Total
+	Skipped     int       `json:"skipped"`          // not decided by policy; not in Total
 	Through     time.Time `json:"through,omitzero"` // the time of the last call
 	Stopped     bool      `json:"-"`                // at the caller's deadline
 	// SamplePercent is the share of the period's events that was read, or 0 if all were. Every count
