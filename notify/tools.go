@@ -7,8 +7,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/creto-systems/creto/nhi/authz/roles"
+	"github.com/creto-systems/creto/access/signin"
+	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
+	"github.com/creto-systems/creto/nhi/registry"
 	"github.com/creto-systems/creto/oversight/approvalapi"
 	"github.com/creto-systems/creto/oversight/control"
 	"github.com/creto-systems/creto/oversight/control/counter"
@@ -58,7 +61,7 @@ func (n *notice) describeTools(state *approvalapi.State, e *endpoint) error {
 		lines = append(lines[:maxToolEvents], fmt.Sprintf("- %d more", more))
 	}
 	slices.Sort(servers)
-	n.people = reachable(state, state.PeopleWith(roles.TenantAdmin, roles.Auditor))
+	n.people = reachable(state, overseers(state.View))
 	n.title = "MCP tools are new or changed"
 	n.subject = display.Excerpt(n.title+": "+strings.Join(slices.Compact(servers), ", "), 160)
 	n.summary = "Clients of tenant " + n.Tenant.String() + " have received these definitions. An approval or a grant for an earlier definition does not cover them."
@@ -68,6 +71,16 @@ func (n *notice) describeTools(state *approvalapi.State, e *endpoint) error {
 	}
 	n.details = append(n.details, "For the control record, run:\ncreto audit controls --from "+first.Format(time.DateOnly)+" --out controls")
 	return nil
+}
+
+// overseers returns the admins and auditors, also those who have the role through a group.
+func overseers(v ledger.View) (people []nhi.ID) {
+	for who := range humans(v) {
+		if who.Status == registry.Active && signin.RolesOf(v, who)&overseerRoles != 0 {
+			people = append(people, who.ID)
+		}
+	}
+	return people
 }
 
 // toolDescriptions returns a line for each tool of an event that has one of some changes, and a description.

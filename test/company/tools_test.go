@@ -196,8 +196,9 @@ func textOfPage(page string) string {
 func TestChangingTools(t *testing.T) {
 	lane.E2E(t)
 	c, server := startWithChangingServer(t)
-	ada, ben := c.people["ada"], c.people["ben"]
+	ada, ben, auditor := c.people["ada"], c.people["ben"], c.hireInto(t, "aurelia", "audit")
 	ben.signIn(t)
+	auditor.signIn(t)
 
 	page := ada.alwaysAllow(t, ada.connectMCP(t, "reports").list(t).wantWaits(t, "run_report"))
 	wantText(t, page, server.url+"/reports?api_key=[redacted]", "Reads a report.")
@@ -239,6 +240,7 @@ func TestChangingTools(t *testing.T) {
 		reports+" list a changed definition of run_report",
 		"the MCP gateway|saw the MCP server payments at "+server.url+"/test list the new tools refund, run_report",
 		"the MCP gateway|saw the MCP server payments at the new address "+server.url+"/live list the unchanged tools refund, run_report")
+	auditor.awaitMail(t, "MCP tools are new or changed")
 	mail := c.admin.awaitMail(t, "MCP tools are new or changed")
 	wantText(t, strings.Join(strings.Fields(mail.Body), " "), "the new tools refund, run_report", `mcp.reports.refund: "Refunds an order."`)
 
