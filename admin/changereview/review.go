@@ -57,6 +57,7 @@ func (p *Plan) Review(ctx context.Context, state *approvalapi.State, by Reviewer
 	r.Warnings = append(r.Warnings, reusedNameWarnings(state, events)...)
 	r.Warnings = append(r.Warnings, d.mailWarnings(events)...)
 	r.Warnings = append(r.Warnings, d.unsupervisedWarnings(events)...)
+	r.Warnings = append(r.Warnings, bypassWarnings(state.View, events)...)
 	r.addErasures(ctx, d, events)
 	r.Unlisted = len(events) - len(r.Steps)
 

@@ -14,6 +14,7 @@ import (
 	"github.com/creto-systems/creto/access/change"
 	access "github.com/creto-systems/creto/access/kind"
 	"github.com/creto-systems/creto/access/names"
+	"github.com/creto-systems/creto/access/upstream"
 	"github.com/creto-systems/creto/access/workload"
 	"github.com/creto-systems/creto/evidence/timeline/kinds"
 	"github.com/creto-systems/creto/ledger"
@@ -62,6 +63,17 @@ func TestAgentCreateIsOneSentence(t *testing.T) {
 		"The sender chose the signing key of reports, and can sign in its name.",
 		"The sender gets an API key of reports, and can use it until it expires.")
 	w.commit(events...) // the preview has left nothing behind
+}
+
+func TestSecondNameOfAProtectedServerGivesAWarning(t *testing.T) {
+	w := newTenant(t, level.Supported)
+	server := func(name, address string, second bool) change.Event {
+		return w.event(upstream.KindSet, &upstream.Entry{Type: upstream.MCPServer, Name: name, Address: address, SecondPerson: second})
+	}
+	w.commit(server("payments", "https://pay.example/mcp", true))
+	wantTexts(t, "another address", w.review(server("wiki", "https://wiki.example/mcp", false)).Warnings)
+	wantTexts(t, "the same address", w.review(server("billing", "https://pay.example/mcp", false)).Warnings,
+		"Calls of the MCP server billing will reach https://pay.example/mcp without a second person, which those of payments need.")
 }
 
 func TestLimitsShowOldAndNew(t *testing.T) {

@@ -11,6 +11,7 @@ import (
 	"github.com/creto-systems/creto/access/change"
 	"github.com/creto-systems/creto/access/names"
 	"github.com/creto-systems/creto/access/signin"
+	"github.com/creto-systems/creto/access/upstream"
 	"github.com/creto-systems/creto/access/workload"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/keyring"
@@ -42,7 +43,7 @@ func newTenant(t *testing.T, level uint32) *tenant {
 	m := meter.New()
 	tree := func(v ledger.View) registry.Tree { return meter.Tree{View: v} }
 	o := approvals.New(approvals.Config{Tree: tree, Ancestors: meter.Ancestors})
-	kinds := slices.Concat(m.Kinds(), o.Kinds(), signin.Kinds(m), workload.Kinds(), counter.Kinds())
+	kinds := slices.Concat(m.Kinds(), o.Kinds(), signin.Kinds(m), workload.Kinds(), upstream.Kinds(), counter.Kinds())
 	w.Fixture = ledgertest.NewWith(t, ledgertest.Options{Level: level, Kinds: kinds, Config: func(c *ledger.Config) { c.Tree = tree }})
 	w.admin = w.Register("root", registry.Human)
 	w.commitAs(w.Authority,
