@@ -21,7 +21,8 @@ func TestHandbookRuleCoversOrdinaryCommands(t *testing.T) {
 	for command, waits := range map[string]bool{
 		"helm upgrade shop .": true, "helm -n prod upgrade shop .": true, "helm --kube-context prod upgrade shop .": true,
 		"helm --kubeconfig prod upgrade shop .": true, "helm upgrade $NAME .": true, "helm upgrade shop . (": true,
-		"helm list": false, "grep 'helm upgrade' README.md": false, "ls (": false,
+		"aws-vault exec prod -- helm upgrade shop .": true, "ssh prod 'helm upgrade shop .'": true, "./bin/helm upgrade shop .": true,
+		"git commit -m 'Fix helm upgrade'": false, "helm list": false, "grep 'helm upgrade' README.md": false, "ls (": false,
 	} {
 		for _, tool := range []string{"Bash", "Monitor"} {
 			if r := decideTool(t, p, tool, map[string]string{"command": command}); (r.Outcome == Approval) != waits || r.Outcome == Deny || r.Outcome == Error {
