@@ -5,9 +5,12 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/creto-systems/creto/test/lane"
 )
 
 func TestHandbookRuleCoversOrdinaryCommands(t *testing.T) {
+	lane.Reads(t, "docs/handbook/controls.md")
 	page, err := os.ReadFile("../../docs/handbook/controls.md")
 	if err != nil {
 		t.Fatal(err)

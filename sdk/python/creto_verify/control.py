@@ -319,7 +319,10 @@ class _Verifier(Prover):
             text += f" since {format_time(counted_from)}"
         if causes:
             text += ": " + ", ".join(f"{count} {cause}" for cause, count in sorted(causes.items()))
-        return [("escapes", f"{text}; {self._session_text()}"), ("unobserved", "not checked: `creto verify` names the teams and agents whose calls did not have to reach it")]
+        return [
+            ("escapes", f"{text}; {self._session_text()}"),
+            ("unobserved", "not checked: `creto verify` names the teams and agents whose calls did not have to reach it"),
+        ]
 
     def _admin_facts(self) -> list[tuple[str, str]]:
         """Say whether one admin was enough, and count the uses of the authority's key."""
@@ -364,9 +367,10 @@ class _Verifier(Prover):
         }
         labels = {"approved": "approved", "denied": "denied", "none": "without a decision", "break-glass": "by break-glass"}
         counts = ", ".join(f"{decisions[decision]} {label}" for decision, label in labels.items())
+        complete = f"complete, as counted by a quorum of the nodes; {self._session_text()}"
         report.facts = [
             ("period", f"{begin} to {end}"),
-            ("record", "INCOMPLETE: it cannot show " + "; ".join(warnings) if warnings else f"complete, as counted by a quorum of the nodes; {self._session_text()}"),
+            ("record", "INCOMPLETE: it cannot show " + "; ".join(warnings) if warnings else complete),
             *self._escape_facts(),
             ("requests", f"{decisions.total()} needed a second person: {counts}"),
             *([("arguments", f"those of {absent} were erased or withheld")] if absent else []),
