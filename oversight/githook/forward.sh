@@ -47,6 +47,28 @@ pre-push | post-checkout | post-commit | post-merge)
 	;;
 esac
 
+# untraced_push succeeds if git may be pushing while its trace is turned off. It sets $words to git's
+# arguments, $session, and $id, which is the same for all hooks of that command.
+untraced_push() {
+	case $GIT_TRACE2_EVENT in /*/trace) return 1 ;; esac
+	if [ -r "/proc/$PPID/cmdline" ]; then
+		words=$(tr '\0' '\n' <"/proc/$PPID/cmdline")
+	else
+		words=$(ps -ww -o args= -p "$PPID" | tr ' ' '\n')
+	fi
+	case $words$newline in *"${newline}push$newline"*) ;; *) return 1 ;; esac
+	session=$(own_git config creto.session) && id=$(printf %s "$words" | cksum) && id=untraced-$PPID-${id%% *}
+}
+
+# --no-verify does not skip this hook, which git runs when a push updates a remote-tracking ref.
+if [ "$name $1" = "reference-transaction committed" ] && untraced_push && [ ! -e "$session/seen/$id" ]; then
+	{
+		printf 'dir %s\n' "$PWD"
+		printf '%s\n' "$words" | sed 's/^/arg /'
+		own_git config --get-regexp '^remote\..*\.(url|pushurl|push|mirror)$' | sed 's/^/config /'
+	} >"$session/$id" && mv "$session/$id" "$session/trace/$id"
+fi 2>/dev/null
+
 if [ "$name" != pre-push ]; then
 	[ -x "$hooks/$name" ] || exit 0
 	exec "$hooks/$name" "$@"
@@ -64,6 +86,7 @@ case $2 in
 		exit 1
 	fi
 	print_updates | /bin/sh "$session/check" "$1" "$2" || exit 1
+	untraced_push && true >"$session/seen/$id"
 	;;
 esac
 

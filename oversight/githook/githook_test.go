@@ -21,6 +21,7 @@ type clone struct {
 	dir      string
 	env      []string
 	old, new string
+	state    string // set by install
 }
 
 func newClone(t *testing.T) *clone {
@@ -48,6 +49,7 @@ func (c *clone) shell(t *testing.T, script string) string {
 // install gives the clone a session, whose check prints its arguments to the file "checked".
 func (c *clone) install(t *testing.T) Session {
 	s, state := Session(filepath.Join(t.TempDir(), "it's here")), filepath.Join(t.TempDir(), "it's there")
+	c.state = state
 	outer, err := Install(Session(t.TempDir()), t.TempDir(), "'user.setting=kept'")
 	if err != nil {
 		t.Fatal(err)
@@ -60,7 +62,7 @@ func (c *clone) install(t *testing.T) Session {
 		c.env = append(c.env, name+"="+value)
 	}
 	program := filepath.Join(t.TempDir(), "creto")
-	script := "#!/bin/sh\necho \"$@\" >>checked; : >\"$" + SessionVariable + "/seen/${" + ParentVariable + "##*/}\"; [ ! -e refuse ]\n"
+	script := "#!/bin/sh\necho \"$@\" >>checked; parent=${" + ParentVariable + ":-none}; : >\"$" + SessionVariable + "/seen/${parent##*/}\"; [ ! -e refuse ]\n"
 	if err := os.WriteFile(program, []byte(script), 0o700); err != nil {
 		t.Fatal(err)
 	}

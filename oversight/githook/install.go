@@ -37,6 +37,8 @@ const (
 //	trace/       a file from git for each of its commands
 //	seen/        a file for each push that the hook has seen, named like its trace
 //	calls/       the running tool calls that may push
+//	projects/    a link to each directory in which the agent works
+//	lookups/     the traces of the commands that have asked for a repository's hooks
 type Session string
 
 func (s Session) path(names ...string) string {
@@ -57,7 +59,8 @@ var hookNames = strings.Fields(`applypatch-msg pre-applypatch post-applypatch pr
 var forwardScript string
 
 // earlierSettings matches the settings of an enclosing session.
-var earlierSettings = regexp.MustCompile(`'core\.hooksPath=(?:[^']|'\\'')*/git-hooks-[0-9a-f]+'( 'creto\.(lfs|session)=(?:[^']|'\\'')*')+ ?`)
+var earlierSettings = regexp.MustCompile(`'core\.hooksPath=(?:[^']|'\\'')*/git-hooks-[0-9a-f]+'( 'creto\.(lfs|session)=(?:[^']|'\\'')*')+` +
+	`( 'include\.path=(?:[^']|'\\'')*/git-ended/[0-9a-f]+')? ?`)
 
 // Install prepares a session, and returns the variables that the agent's commands need. parameters is
 // their present value of ParametersVariable. [Session.SetCheck] must follow.
@@ -65,12 +68,16 @@ var earlierSettings = regexp.MustCompile(`'core\.hooksPath=(?:[^']|'\\'')*/git-h
 // The hooks are in stateDir and outlive the session. Otherwise git would silently run no hook at all in
 // a process that the agent has left running.
 func Install(s Session, stateDir, parameters string) (map[string]string, error) {
-	version := sha256.Sum256([]byte(forwardScript))
-	hooks, err := filepath.Abs(filepath.Join(stateDir, fmt.Sprintf("git-hooks-%x", version[:6])))
+	hooks, err := hooksDir(stateDir)
 	if err != nil {
 		return nil, err
 	}
-	for _, dir := range []string{s.path("trace"), s.path("seen"), s.CallsDir()} {
+	ended, err := endedFile(s, stateDir)
+	if err != nil {
+		return nil, err
+	}
+	_ = os.Remove(ended) // an earlier run can have had the same directory
+	for _, dir := range []string{s.path("trace"), s.path("seen"), s.path("projects"), s.CallsDir()} {
 		if err := os.MkdirAll(dir, 0o700); err != nil {
 			return nil, err
 		}
@@ -80,11 +87,18 @@ func Install(s Session, stateDir, parameters string) (map[string]string, error) 
 		return nil, err
 	}
 	parameters = strings.TrimSpace(earlierSettings.ReplaceAllString(parameters, ""))
+	settings := []string{parameters, hookSettings(hooks), setting("creto.session", string(s)), setting("include.path", ended)}
 	return map[string]string{
-		ParametersVariable:         strings.TrimSpace(parameters + " " + hookSettings(hooks) + " " + setting("creto.session", string(s))),
+		ParametersVariable:         strings.TrimSpace(strings.Join(settings, " ")),
 		traceVariable:              s.path("trace"),
 		"GIT_TRACE2_CONFIG_PARAMS": "remote.*.push,remote.*.mirror", // these can force a plain push
 	}, nil
+}
+
+// hooksDir returns the directory of this version's hooks.
+func hooksDir(stateDir string) (string, error) {
+	version := sha256.Sum256([]byte(forwardScript))
+	return filepath.Abs(filepath.Join(stateDir, fmt.Sprintf("git-hooks-%x", version[:6])))
 }
 
 // setting returns an entry of ParametersVariable.
@@ -114,8 +128,12 @@ func writeHooks(dir string) error {
 	script := hookScript(dir)
 	for _, name := range hookNames {
 		path := filepath.Join(dir, name)
-		if text, _ := os.ReadFile(path); string(text) == script {
+		text, _ := os.ReadFile(path) // it is written if it cannot be read
+		if string(text) == script {
 			continue
+		}
+		if _, err := os.Lstat(path); err == nil && isInstallers(string(text)) {
+			displace(dir, name)
 		}
 		if err := errors.Join(maybe.WriteFile(path, []byte(script), 0o500), os.Chmod(path, 0o500)); err != nil {
 			return err

@@ -132,15 +132,51 @@ func leadingPush(command string) (args []string, ok bool) {
 		if len(words) > 0 && words[0] == "cd" {
 			return false
 		}
-		for len(words) > 3 && words[1] == "-C" {
-			words = slices.Delete(words, 1, 3)
-		}
-		if done, ok = true, len(words) > 1 && words[0] == "git" && words[1] == "push"; ok {
-			args = words[2:]
-		}
+		args, ok = pushArguments(words)
+		done = true
 		return false
 	})
 	return args, ok
+}
+
+// HasLateForcePush reports whether a shell command forces or deletes a ref after it has run another program.
+// No decision on the command can cover that push, because its commits are not known yet. It is false if
+// the command sets variables for the push, which then cannot run as a command of its own.
+func HasLateForcePush(command string) bool {
+	file, err := toolinput.ParseScript(command)
+	if err != nil {
+		return false
+	}
+	var ran, found, setsVariables bool
+	syntax.Walk(file, func(n syntax.Node) bool {
+		switch n := n.(type) {
+		case *syntax.DeclClause:
+			setsVariables = true
+		case *syntax.CallExpr:
+			if len(n.Args) == 0 || slices.Contains([]string{".", "source", "eval"}, n.Args[0].Lit()) {
+				setsVariables = true
+			} else if n.Args[0].Lit() != "cd" {
+				args, isPush := pushArguments(literalWords(n))
+				a := parseArguments(args)
+				isChecked := isPush && !a.unknown && !a.moreRefs && !a.dryRun && !slices.Contains(args, "--no-verify")
+				found, ran = found || ran && isChecked && a.mayBeDestructive(), true
+			}
+			return false
+		}
+		return true
+	})
+	return found && !setsVariables
+}
+
+// pushArguments returns the arguments of a simple command if it is "git push".
+func pushArguments(words []string) (args []string, ok bool) {
+	for len(words) > 3 && words[1] == "-C" {
+		words = slices.Delete(words, 1, 3)
+	}
+	if len(words) < 2 || words[0] != "git" || words[1] != "push" {
+		return nil, false
+	}
+	return words[2:], true
 }
 
 // literalWords returns the words of a simple command, or nil if the shell computes one.

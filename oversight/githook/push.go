@@ -132,10 +132,14 @@ type repository struct {
 
 // git returns a command's output, and whether it succeeded. Replaced objects and grafts are ignored,
 // because the remote does not have them. A partial clone fetches nothing.
-func (r repository) git(args ...string) (string, bool) {
+func (r repository) git(args ...string) (string, bool) { return r.gitWith(nil, args...) }
+
+// gitWith is git with additional variables.
+func (r repository) gitWith(variables []string, args ...string) (string, bool) {
 	cmd := exec.CommandContext(r.ctx, "git", args...)
 	cmd.Dir = r.dir
 	cmd.Env = append(os.Environ(), traceVariable+"=0", "GIT_NO_REPLACE_OBJECTS=1", "GIT_GRAFT_FILE="+os.DevNull, "GIT_ALLOW_PROTOCOL=")
+	cmd.Env = append(cmd.Env, variables...)
 	out, err := cmd.Output()
 	return strings.TrimSpace(string(out)), err == nil
 }

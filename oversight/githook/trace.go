@@ -2,6 +2,8 @@ package githook
 
 import (
 	"bytes"
+	"cmp"
+	"context"
 	"encoding/json"
 	"errors"
 	"io/fs"
@@ -33,8 +35,9 @@ type Trace struct {
 
 	argv                  []string
 	subcommand            string
-	configuredForce       bool // a setting of some remote forces or deletes
-	sending               bool // git has passed the point at which it runs the hook
+	url                   string // of the remote, if it is not on the command line and git has named it
+	configuredForce       bool   // a setting of some remote forces or deletes
+	sending               bool   // git has passed the point at which it runs the hook
 	localHost, remoteHost bool
 }
 
@@ -57,12 +60,25 @@ func (t *Trace) Command() string {
 // Remote returns the name or URL on the command line, or "".
 func (t *Trace) Remote() string { return t.arguments().remote }
 
+// ToTestServer is [Session.IsTestServer] for this push.
+func (t *Trace) ToTestServer(ctx context.Context) bool {
+	return t.session.IsTestServer(ctx, t.Dir, cmp.Or(t.url, t.Remote()))
+}
+
+// optionsWithValue are those of git itself whose value can be the next word.
+var optionsWithValue = []string{"-C", "-c", "--git-dir", "--work-tree", "--namespace", "--config-env"}
+
+// forces reports whether a setting of a remote makes a plain push force or delete.
+func forces(key, value string) bool {
+	return strings.HasSuffix(key, ".mirror") && value != "false" || strings.HasSuffix(key, ".push") && isDestructiveRefspec(value)
+}
+
 func (t *Trace) arguments() arguments {
 	for i := 1; i < len(t.argv); i++ {
 		switch word := t.argv[i]; {
 		case word == t.subcommand:
 			return parseArguments(t.argv[i+1:])
-		case slices.Contains([]string{"-C", "-c", "--git-dir", "--work-tree", "--namespace", "--config-env"}, word):
+		case slices.Contains(optionsWithValue, word):
 			i++
 		}
 	}
@@ -78,7 +94,7 @@ func (t *Trace) isPush() bool {
 // moved some refs even if it failed.
 func (t *Trace) Escaped() bool {
 	a := t.arguments()
-	sent := t.sending || t.Succeeded || t.subcommand != "push"
+	sent := t.sending || t.Succeeded || t.subcommand != "push" || !t.Ended && slices.Contains(t.argv, "--no-verify") // it can still send
 	return !t.Seen && sent && (t.remoteHost || !t.localHost) && !a.isDryRun() && (a.mayBeDestructive() || t.configuredForce)
 }
 
@@ -89,12 +105,17 @@ func (s Session) readTrace(file string) (*Trace, error) {
 		return nil, err
 	}
 	t := &Trace{session: s, file: file}
+	if strings.HasPrefix(file, untracedPrefix) {
+		t.parseUntraced(string(data))
+		return t, nil
+	}
 	if _, rest, ok := bytes.Cut(data, []byte(`{"event":"cmd_name"`)); ok { // most traces need no parsing
 		line, _, complete := bytes.Cut(rest, []byte("\n"))
 		isOther := func(name string) bool { return !bytes.Contains(line, []byte(`"name":"`+name+`"`)) }
 		// Git can run an alias in the same process, under a second name.
 		if complete && isOther("push") && isOther("send-pack") && !bytes.Contains(line, []byte(`"name":"_`)) {
 			t.subcommand = "other"
+			s.noteLookup(file, data)
 			return t, nil
 		}
 	}
@@ -119,11 +140,17 @@ func (s Session) readTrace(file string) (*Trace, error) {
 				t.Dir = e.Worktree
 			}
 		case "def_param":
-			t.configuredForce = t.configuredForce || strings.HasSuffix(e.Param, ".mirror") && value != "false" ||
-				strings.HasSuffix(e.Param, ".push") && isDestructiveRefspec(value)
+			t.configuredForce = t.configuredForce || forces(e.Param, value)
 		case "child_start":
 			t.localHost = t.localHost || e.Class == "transport/file"
 			t.remoteHost = t.remoteHost || e.Class == "transport/ssh" || strings.HasPrefix(e.Class, "remote-")
+			if strings.HasPrefix(e.Class, "remote-") && len(e.Argv) > 0 {
+				if last := e.Argv[len(e.Argv)-1]; t.url == "" || t.url == last {
+					t.url = last
+				} else {
+					t.url = "several" // which is no test server
+				}
+			}
 		case "region_enter":
 			t.sending = t.sending || e.Label == "push_refs"
 		case "exit":

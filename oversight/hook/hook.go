@@ -89,7 +89,7 @@ func (h *Hook) Run(ctx context.Context, in io.Reader, out io.Writer) (err error)
 	return h.handle(ctx, e, out)
 }
 
-func (h *Hook) handle(ctx context.Context, e *event, out io.Writer) error {
+func (h *Hook) handle(ctx context.Context, e *event, out io.Writer) (err error) {
 	if h.goesToGateway(e) {
 		return nil
 	}
@@ -105,7 +105,13 @@ func (h *Hook) handle(ctx context.Context, e *event, out io.Writer) error {
 	case e.Name == SessionEnd:
 		return h.RecordPushes(ctx, h.gitSession(e), false)
 	default:
-		defer h.RecordPushes(ctx, h.gitSession(e), false) //nolint:errcheck // the next event tries again
+		defer func() {
+			s := h.gitSession(e)
+			_ = h.RecordPushes(ctx, s, false) // the next event tries again
+			if e.Tool == "Bash" {
+				err = errors.Join(err, s.AdoptHooks(ctx, h.StateDir))
+			}
+		}()
 	}
 	if err := h.report(ctx, calls, e); err != nil {
 		return fmt.Errorf("the hook could not record the outcome of this call: %w. The call was allowed and may have run; check its effect before you repeat it", err)
@@ -140,6 +146,12 @@ func (h *Hook) authorize(ctx context.Context, calls runningCalls, e *event, out 
 	}
 	if err := h.checkGitHook(ctx, checker, e, from); err != nil {
 		return err
+	}
+	if err := h.refuseLatePush(e, from); err != nil {
+		return err
+	}
+	if !h.remote && e.Tool == "Bash" {
+		h.gitSession(e).AddProject(from.Project)
 	}
 	pushes := h.bindPush(ctx, e, from, &call)
 	if h.Stderr != nil {

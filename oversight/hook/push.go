@@ -42,6 +42,18 @@ func (p permit) covers(push *githook.Push) bool {
 	return !slices.ContainsFunc(push.Bindings(), isUnbound) || p.Repository == push.Repository && !push.Destructive()
 }
 
+// refuseLatePush refuses a command whose approval could not cover its force-push, before anybody is asked.
+// Git's hook would request a second approval for the commits.
+func (h *Hook) refuseLatePush(e *event, from origin.Origin) error {
+	command := e.command()
+	if h.remote || e.Name != preToolUse || e.Tool != "Bash" || from.Repository == "" || !strings.Contains(command, "push") ||
+		!githook.HasLateForcePush(command) || !h.gitSession(e).Ready() {
+		return nil
+	}
+	return toolcheck.NotRun("it forces or deletes a ref after other commands, so a request cannot show the commits. " +
+		"Run the other commands first, and then the `git push` as a command of its own.")
+}
+
 // bindPush makes the request for a shell command show the commits that it pushes, and bind them.
 func (h *Hook) bindPush(ctx context.Context, e *event, from origin.Origin, call *toolcheck.Call) (p permit) {
 	command := e.command()
@@ -126,7 +138,7 @@ func (h *Hook) PrePush(ctx context.Context, dir, remote, url string, input io.Re
 	var note []byte
 	permits := readPermits(h.GitSession)
 	isCovered := slices.ContainsFunc(permits, func(p permit) bool { return p.covers(push) })
-	if len(push.Updates) > 0 && !isCovered && !h.GitSession.IsDryRun(parent) {
+	if len(push.Updates) > 0 && !isCovered && !h.GitSession.IsDryRun(parent) && !h.GitSession.IsTestServer(ctx, dir, url) {
 		checker, err := h.Connect(ctx)
 		if err != nil {
 			return failure(err)
@@ -177,7 +189,8 @@ func (h *Hook) RecordPushes(ctx context.Context, s githook.Session, last bool) (
 }
 
 func (h *Hook) recordPush(ctx context.Context, trace *githook.Trace) error {
-	if len(trace.Notes) == 0 && !trace.Escaped() {
+	escaped := trace.Escaped() && !trace.ToTestServer(ctx)
+	if len(trace.Notes) == 0 && !escaped {
 		return nil
 	}
 	checker, err := h.Connect(ctx)
@@ -189,7 +202,7 @@ func (h *Hook) recordPush(ctx context.Context, trace *githook.Trace) error {
 			_ = checker.Report(ctx, execution, trace.Succeeded) // the outcome otherwise becomes unknown
 		}
 	}
-	if !trace.Escaped() {
+	if !escaped {
 		return nil
 	}
 	from := h.originOf(trace.Dir)

@@ -50,9 +50,13 @@ func endRun(ctx context.Context, env *cmdenv.Env, run *githook.Run, stateDir str
 		context.AfterFunc(ctx, func() { _ = cluster.Close() }) // the reports are committed
 		return &toolcheck.Checker{Cluster: cluster, Tenant: tenant, StateDir: stateDir, Timeout: env.Settings.Timeout}, nil
 	}}
+	stopErr := run.Session.StopPushes(stateDir)
+	if stopErr != nil { // the trace stays for the agent's next run
+		env.Infof("warning: cannot stop the pushes of the processes that outlive this run: %v", stopErr)
+	}
 	err := h.RecordPushes(ctx, run.Session, true)
 	if err != nil {
 		env.Infof("warning: the ledger lacks a push, and the agent's next `creto run` will try again: %v", err)
 	}
-	run.End(err == nil)
+	run.End(err == nil && stopErr == nil)
 }
