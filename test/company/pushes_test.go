@@ -10,11 +10,12 @@ import (
 	"testing"
 
 	"github.com/creto-systems/creto/test/fakes/githost"
+	"github.com/creto-systems/creto/test/internal/expect"
 	"github.com/creto-systems/creto/test/lane"
 )
 
 // TestHiddenPushes: Ada's agent force-pushes through an alias, and then without git's hook. Ben sees and
-// approves the commits of the first. The auditor finds the second among the escapes.
+// approves the commits of the first. The auditor finds the second among the escapes, also without git's trace.
 func TestHiddenPushes(t *testing.T) {
 	lane.E2E(t)
 	lane.Program(t, "git")
@@ -64,10 +65,22 @@ func TestHiddenPushes(t *testing.T) {
 	shell(nil, "git commit -q --allow-empty --amend -m Unseen")
 	run("git pf --no-verify")
 	wantRemote("Unseen")
+	shell(nil, "git commit -q --allow-empty --amend -m Untraced")
+	run("GIT_TRACE2_EVENT=0 git pf --no-verify origin main")
+	wantRemote("Untraced")
+
+	// A process of an earlier run is still alive.
+	ended := ada.startClaude(t)
+	expect.NoError(t, ended.exit())
+	wantText(t, shell(ended.env, "git commit -q --allow-empty --amend -m Late && git pf --no-verify"), "has ended")
+	wantRemote("Untraced")
+
 	auditor.login(t)
 	auditor.write(t, "trust.txt", readFile(t, c.operator.path("cluster/trust.txt")))
 	auditor.creto(t, "audit", "controls", "--out", "record")
-	wantOnlyRows(t, auditor.path("record/escapes.csv"), "agent cause repository arguments", "", "ada-agent|push-unobserved|git.example.com/shop|git push -f --no-verify")
+	wantOnlyRows(t, auditor.path("record/escapes.csv"), "agent cause repository arguments", "",
+		"ada-agent|push-unobserved|git.example.com/shop|git push -f --no-verify",
+		"ada-agent|push-unobserved|git.example.com/shop|git push -f --no-verify origin main")
 	wantRows(t, auditor.path("record/approvals.csv"), "request decision outcome", "^"+request+`\|approved\|executed$`)
 	wantOnlyRows(t, auditor.path("record/gaps.csv"), "type", "git_hook_missing")
 	wantText(t, auditor.creto(t, "verify", "record", "--trust", "trust.txt"), "PASS")
