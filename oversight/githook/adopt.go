@@ -14,10 +14,15 @@ import (
 	"time"
 
 	"github.com/google/renameio/v2/maybe"
+
+	"github.com/creto-systems/creto/internal/boundedfile"
 )
 
 // An installer such as lefthook asks git for the repository's hooks, and gets Creto's directory. writeHooks
 // moves what it has written there aside, and AdoptHooks moves that to the repository.
+
+// maxAdoptedFile limits a hook, which can be a compiled program, and the trace of a lookup.
+const maxAdoptedFile = 128 << 20
 
 // displacedDir returns the directory for the hooks that installers have written to Creto's.
 func displacedDir(hooks string) string { return hooks + "-displaced" }
@@ -50,7 +55,7 @@ func (s Session) takeLookups() (lookups []lookup) {
 	for _, entry := range entries {
 		file := s.path("lookups", entry.Name())
 		info, err := entry.Info()
-		data, _ := os.ReadFile(file) // another process can have taken it
+		data, _ := boundedfile.Read(file, maxAdoptedFile) // another process can have taken it
 		if err != nil || os.Remove(file) != nil {
 			continue
 		}
@@ -120,13 +125,13 @@ func adopt(ctx context.Context, file string, info fs.FileInfo, worktree string) 
 	}
 	target := filepath.Join(dir, info.Name())
 	link, _ := os.Readlink(file) // empty for a regular file
-	text, err := os.ReadFile(file)
+	text, err := boundedfile.Read(file, maxAdoptedFile)
 	if err != nil && link == "" {
 		return err
 	}
 	if _, err := os.Lstat(target); err == nil {
 		oldLink, _ := os.Readlink(target)
-		oldText, _ := os.ReadFile(target)
+		oldText, _ := boundedfile.Read(target, maxAdoptedFile)
 		if link == oldLink && (link != "" || bytes.Equal(text, oldText)) {
 			return os.Remove(file)
 		}
