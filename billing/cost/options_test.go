@@ -14,6 +14,7 @@ import (
 
 	"github.com/creto-systems/creto/billing/invoice"
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter"
 	"github.com/creto-systems/creto/meter/catalog"
@@ -95,7 +96,11 @@ func (h *house) report(r *rand.Rand, imported bool, key int) *fact {
 	s.Event.ClientTime = f.sent
 	if imported {
 		b := kind.ImportBody{Key: nhi.Digest{1, byte(key)}, Time: f.sent, Quantities: map[string]uint64{"n": n}, Dims: dims}
-		h.WithView(h.Tenant, func(v ledger.View) { b.Compared = v.NextIndex() })
+		h.WithView(h.Tenant, func(v ledger.View) {
+			if v.Active() >= level.ImportedRepeats {
+				b.Compared = v.NextIndex()
+			}
+		})
 		s = h.Event(h.Authority, kind.ImportUsage, b)
 		s.Event.Account = h.red
 	}

@@ -68,7 +68,7 @@ func TestRewriteLeavesText(t *testing.T) {
 			if d.Fields().Get(i).FullName() == "creto.v1.ReserveRequest.account" {
 				continue // a text ID that occurs only in a body, which is not rewritten
 			}
-			if d.FullName() == "creto.v1.GetTokenRequest" {
+			if d.FullName() == "creto.v1.GetTokenRequest" || d.FullName() == "creto.v1.ReportUncheckedToolRequest" {
 				continue // its method has no HTTP route
 			}
 			switch f := d.Fields().Get(i); f.Kind() {

@@ -88,8 +88,9 @@ func TestUpgradeGivesNoWorkloadMCPServers(t *testing.T) {
 	}
 	r.apply()
 
-	r.cfg.File.MCPServers = make([]spec.MCPServer, 1) // the tenant's plan asks only whether there are any
-	r.apply("change sign-in rule eng", "change the workload new")
+	r.cfg.File.MCPServers = make([]spec.MCPServer, 1)
+	r.cfg.File.MCPServers[0].Name, r.cfg.File.MCPServers[0].URL = "wiki", "https://wiki.example.org/mcp"
+	r.apply("change sign-in rule eng", "serve the MCP server wiki", "change the workload new")
 }
 
 func TestRevokedWorkloadStaysRevoked(t *testing.T) {
