@@ -210,13 +210,13 @@ func TestTenantLifecycle(t *testing.T) {
 				t.Errorf("got %s, want %s", body, want)
 			}
 		}
-		r.cfg.File.MCPServers = []spec.MCPServer{{ServerConfig: mcpgateway.ServerConfig{Name: "tickets"}}}
-		r.apply("change sign-in rule engineering", "change sign-in rule sales")
+		r.cfg.File.MCPServers = []spec.MCPServer{{ServerConfig: mcpgateway.ServerConfig{Name: "tickets", URL: "https://tickets.example.org/mcp"}}}
+		r.apply("change sign-in rule engineering", "change sign-in rule sales", "serve the MCP server tickets")
 		r.apply()
 		callTool(eve, allowed)
 		callTool(bob, "unlisted-tool")
 		r.cfg.File.MCPServers = nil
-		r.apply("change sign-in rule engineering", "change sign-in rule sales")
+		r.apply("stop serving the MCP server tickets", "change sign-in rule engineering", "change sign-in rule sales")
 		callTool(eve, "scope")
 	})
 
