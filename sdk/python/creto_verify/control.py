@@ -79,9 +79,8 @@ def _addendum_digest(addendum: Record) -> bytes:
 
 def _call_body(event: Any) -> Record:
     """Decode the body of a request or an unchecked call."""
-    if event.kind == _UNCHECKED:
-        return read(event.body, "unchecked")
-    return bodies.read(event.body, _REQUEST)
+    body: Record = read(event.body, "unchecked") if event.kind == _UNCHECKED else bodies.read(event.body, _REQUEST)
+    return body
 
 
 def _counted(n: int, singular: str, plural: str) -> str:
