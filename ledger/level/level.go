@@ -243,4 +243,10 @@ const (
 	ToolDefinitions = V9 // an MCP approval or grant covers one address and one definition of a tool
 	Unobserved      = V9 // the control record counts what was not observed, and escapes are mailed
 	LostFiles       = V9 // a tool call is classified by the directories that it clears and the inputs that it empties
+
+	LoginSetup       = V9 // routine setup needs an admin's login, and not the recovery file
+	DefaultTwoAdmins = V9 // the rule of two admins starts once two admins have passkeys, and no step leaves one admin
+	AccessList       = V9 // read tokens end with their maker, and reads of other people's tool calls are recorded
+	MailedHeads      = V9 // auditors get the signed checkpoint each day
+	TeamSplits       = V9 // a split copies its team's settings, and wider approvers are a weakening
 )
