@@ -96,11 +96,27 @@ func (m *Manager) linkToRenew(ctx context.Context, p *Profile) (*registry.Link, 
 	if newest.IsZero() {
 		return nil, fmt.Errorf("the ledger has no delegation of agent %[1]q; if a restore has lost the agent, create it again with `creto agent create %[1]s`", p.Name)
 	}
-	m.notef("the ledger does not have the stored delegation of %s, so the renewal starts from the earlier delegation %s; "+
-		"repeat any later change of its scope or supervision", p.Name, newest)
+	m.notef("the ledger does not have the stored delegation of %s, so the renewal starts from the earlier delegation %s", p.Name, newest)
 	p.Link = newest
 	link, _, err = m.link(ctx, newest)
 	return link, err
+}
+
+// termsAfterRestore keeps a renewal from copying terms that a lost renewal has narrowed. A renewal that
+// narrows revokes the earlier delegation, and a restore repeats only that revocation.
+func (m *Manager) termsAfterRestore(ctx context.Context, p *Profile, r Renewal) (Renewal, error) {
+	chain, err := m.chain(ctx, p.Link[:])
+	if err != nil || !chain.GetLinks()[len(chain.GetLinks())-1].GetRevokedByRestore() {
+		return r, err
+	}
+	if len(r.Scopes) == 0 {
+		return r, fmt.Errorf("the delegation of agent %[1]q was revoked before a restore, so the agent may have had narrower terms; "+
+			"renew it with `creto agent renew %[1]s --scope SCOPE`, and repeat any --supervised or --data-class", p.Name)
+	}
+	if r.Supervised == nil && p.Supervised {
+		r.Supervised = new(true)
+	}
+	return r, nil
 }
 
 func (m *Manager) notef(format string, args ...any) {

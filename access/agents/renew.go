@@ -99,6 +99,9 @@ func (m *Manager) renew(ctx context.Context, p *Profile, r Renewal, installed *P
 	if err != nil {
 		return nil, err
 	}
+	if r, err = m.termsAfterRestore(ctx, p, r); err != nil {
+		return nil, err
+	}
 	issuer, err := m.renewingIssuer(ctx, p, old, r)
 	if err != nil {
 		return nil, err

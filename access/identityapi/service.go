@@ -240,6 +240,19 @@ func (i *Service) GetKey(ctx context.Context, req *cretov1.GetKeyRequest) (*cret
 }
 
 // GetChain implements cretov1.IdentityServiceServer.
+// mayBeRecordedAgain reports whether a restore has written a leaf, or could have if the node no longer has it.
+func mayBeRecordedAgain(v ledger.View, index uint64) bool {
+	if _, restored := ledger.LastRestore(v); !restored {
+		return false
+	}
+	recorded, ok := v.Leaf(index)
+	if !ok {
+		return true
+	}
+	_, again := nhi.LostUsageIndex(recorded.Leaf.Token)
+	return again
+}
+
 func (i *Service) GetChain(ctx context.Context, req *cretov1.GetChainRequest) (*cretov1.GetChainResponse, error) {
 	resp := new(cretov1.GetChainResponse)
 	err := i.read(ctx, req.GetTenant(), req.AsOfIndex, cretov1.Consistency_CONSISTENCY_LINEARIZABLE, func(_ ledger.Tenant, v ledger.View, asOf uint64, info *cretov1.ReadInfo) error {
@@ -258,7 +271,7 @@ func (i *Service) GetChain(ctx context.Context, req *cretov1.GetChainRequest) (*
 				m.Parent = r.Link.Parent[:]
 			}
 			if t, ok := registry.LinkTombstone(rv, r.ID, asOf); ok {
-				m.RevokedIndex = t.Index
+				m.RevokedIndex, m.RevokedByRestore = t.Index, mayBeRecordedAgain(v, t.Index)
 			}
 			resp.Links = append(resp.Links, m)
 		}

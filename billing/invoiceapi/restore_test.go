@@ -13,6 +13,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	access "github.com/creto-systems/creto/access/kind"
+	"github.com/creto-systems/creto/access/signin"
 	"github.com/creto-systems/creto/billing"
 	"github.com/creto-systems/creto/billing/invoice"
 	"github.com/creto-systems/creto/billing/invoicing"
@@ -303,6 +304,32 @@ func TestUsageOfALostSignInGoesToItsTeam(t *testing.T) {
 	}
 	d.bill(d.acme, january, "12.00")
 	d.bill(globex, january, "48.00")
+}
+
+func TestNewerPersonCannotSpendTheirBudgetTwice(t *testing.T) {
+	d := newDisaster(t)
+	team, budget := d.addAccount("team", d.acme), access.Budget{Group: "staff", Meter: "units", Period: kind.Total, Limit: 10}
+	d.do(kind.Set, kind.QuotaBody{Account: team, Meter: euros, Period: kind.Total, Limit: 1e15, Mode: kind.Block})
+	d.do(access.Rules, &access.RulesBody{
+		Budgets: []access.Budget{budget}, Rules: []access.Rule{{Group: "staff", Account: team, Actions: []string{kind.Usage}, Roles: []roles.Role{roles.Member}}},
+	})
+	backup := d.backup()
+	account := d.signIn("ada", "staff")
+	d.send(d.event(d.shop, "a", account, 7))
+	for range 2 { // the second restore also reads the log of the first
+		d.uploadWithoutAddenda()
+		wantAllRecorded(t, d.restore(backup))
+		d.WithView(d.Tenant, func(v ledger.View) {
+			if p := signin.GetPerson(v, ledgertest.ID("ada")); p.Account != account || p.NeedsAgent(v) {
+				t.Fatalf("got %+v, want the person with their agent and account", p)
+			}
+		})
+		if got := d.spent(account, "units", d.Now); got != 7 {
+			t.Errorf("got %d units in the person's quota, want 7", got)
+		}
+	}
+	d.Want(verify.OutcomeQuotaExhausted, d.Submit(d.event(d.shop, "b", account, 4))...)
+	d.bill(d.acme, january, "28.00")
 }
 
 func (d *disaster) lastRestore() (r ledger.Restore) {

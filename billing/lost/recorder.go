@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/creto-systems/creto/access/signin"
 	"github.com/creto-systems/creto/billing/cost"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/restorelog"
@@ -41,6 +40,7 @@ type Recorder struct {
 	jobs    map[requestID]int64   // the commit time of the reservation whose settlements count
 
 	replayable map[nhi.Digest][]*replayable // of all branches
+	created    map[nhi.ID]bool              // the people and personal agents that are recorded again
 
 	branch *branch // nil before a branch's first event
 	number int     // of the branch
@@ -95,7 +95,7 @@ type pendingEvent struct {
 // open until the last call of Finish.
 func NewRecorder(w *restorelog.Writer, restored ledger.View) *Recorder {
 	return &Recorder{
-		log: w, restored: restored, replayable: make(map[nhi.Digest][]*replayable),
+		log: w, restored: restored, replayable: make(map[nhi.Digest][]*replayable), created: make(map[nhi.ID]bool),
 		indexes: make(map[requestID]uint64), intents: make(map[nhi.Digest]source), jobs: make(map[requestID]int64),
 	}
 }
@@ -105,7 +105,7 @@ func (r *Recorder) begin() *branch {
 		r.branch = &branch{
 			rewriter: newRewriter(r.restored), report: newReport(), accounts: newAccounts(),
 			next: r.restored.NextIndex(), level: r.restored.Active(),
-			recorded: make(map[uint64]requestID), links: make(map[link]string), signIns: signIns{people: make(map[nhi.ID]*signin.Person)},
+			recorded: make(map[uint64]requestID), links: make(map[link]string), signIns: newSignIns(),
 		}
 	}
 	return r.branch
@@ -198,7 +198,7 @@ func (r *Recorder) add(x *entry) error {
 // queue adds an event that stands for a lost one, unless a branch has had it. done is called once the
 // event has an outcome.
 func (r *Recorder) queue(x *entry, ev restorelog.Event, done func(refusal string)) error {
-	if _, known := ledger.LostUsageSender(r.restored, ev.Agent); !known {
+	if !r.Has(ev.Agent) {
 		id := sha256.Sum256(append(ev.Agent[:], ev.ID[:]...))
 		ev.Agent, ev.ID, ev.Link, ev.Seq = nhi.ID{}, [16]byte(id[:16]), nhi.LinkID{}, nhi.Seq{}
 	}

@@ -5,7 +5,6 @@ import (
 	"encoding/binary"
 	"slices"
 
-	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 )
@@ -23,8 +22,7 @@ type replayable struct {
 // replayKeys returns the keys under which an event can match another branch's, or none. account is
 // the one that is charged for it.
 func (r *Recorder) replayKeys(x *entry, account nhi.ID) []nhi.Digest {
-	_, known := ledger.LostUsageSender(r.restored, x.Leaf.Agent)
-	if known || x.again || x.Leaf.Lease != nil || x.Leaf.Kind != kind.Usage && x.Leaf.Kind != kind.ExternalUsage {
+	if r.Has(x.Leaf.Agent) || x.again || x.Leaf.Lease != nil || x.Leaf.Kind != kind.Usage && x.Leaf.Kind != kind.ExternalUsage {
 		return nil
 	}
 	content := slices.Concat(account[:], x.signed.Body)

@@ -121,7 +121,7 @@ func (r *Recorder) originalOf(x *entry, who user) kind.Original {
 		o.Time = cmp.Or(who.since, o.Time)
 		return o
 	}
-	if _, known := ledger.LostUsageSender(r.restored, x.Leaf.Agent); !known && (x.Leaf.Kind == kind.Usage || x.Leaf.Kind == kind.ExternalUsage) {
+	if !r.Has(x.Leaf.Agent) && (x.Leaf.Kind == kind.Usage || x.Leaf.Kind == kind.ExternalUsage) {
 		o.Sender, o.ID, o.Account = x.Leaf.Agent, x.signed.ID, x.signed.Account
 	}
 	return o
@@ -147,7 +147,7 @@ func (r *Recorder) countsForJob(x *entry) (bool, error) {
 
 // useUp records a refusal under an event's ID.
 func (r *Recorder) useUp(ev nhi.Event) error {
-	if _, known := ledger.LostUsageSender(r.restored, ev.Agent); !known {
+	if !r.Has(ev.Agent) {
 		return nil
 	}
 	return r.queue(nil, restorelog.Event{Event: ev, Unbilled: meter.Refuse(verify.OutcomeClosed, kind.CountedBeforeRestore).Detail}, nil)

@@ -48,7 +48,7 @@ func (r *tenantReader) record(e restorelog.Event) (accepted bool, _ error) {
 // recordSignIn creates a person or a personal agent again that is newer than the backup, so that it can
 // be stopped. The person's next sign-in would otherwise create a new one.
 func (r *tenantReader) recordSignIn(id nhi.ID) (exists bool, _ error) {
-	if _, err := registry.ResolveIdentity(ledger.RegistryView(r.view), id, r.view.NextIndex()); err == nil || r.signIns[id] {
+	if r.recorder.Has(id) || r.signIns[id] {
 		return true, nil
 	}
 	for _, l := range r.later {

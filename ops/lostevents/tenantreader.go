@@ -23,7 +23,7 @@ type tenantReader struct {
 	later    []*laterLog
 	changes  *changes
 	recorder *lost.Recorder
-	signIns  map[nhi.ID]bool // the newer identities that were recorded again
+	signIns  map[nhi.ID]bool // the newer identities that were recorded again only to be stopped
 
 	// listed has the commit times of the events so far. Two branches share their first ones.
 	listed      map[int64]bool

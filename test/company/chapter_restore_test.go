@@ -154,7 +154,8 @@ func everyHostIsLost(t *testing.T, c *company) {
 }
 
 // TestLostBilling: a customer's usage, a customer's model calls, refunds under a quota and an invoice
-// come after the last backup. The restore brings the bills and the quota back.
+// come after the last backup. The restore brings the bills and the quota back, and an agent that was
+// narrowed does not get its earlier scope again.
 func TestLostBilling(t *testing.T) {
 	lane.E2E(t)
 	c := startWithDeputy(t)
@@ -170,6 +171,7 @@ func TestLostBilling(t *testing.T) {
 		"identity create --type service --name scanner --out scanner.key --plain", "token create --agent scanner --out scanner-token",
 		"quota set " + ada.team + " refunds 100", "identity create --type service --name refunder --out refunder.key --plain",
 		"token create --agent refunder --account " + ada.team + " --kind quota.reserve,quota.close --out refunder-token",
+		"agent create till --scope usage,purchase",
 	} {
 		c.admin.change(t, command)
 	}
@@ -211,6 +213,7 @@ func TestLostBilling(t *testing.T) {
 	scan(`"accepted"`, "1", "2", "3", "4")
 	first := reserve("first")
 	backup := c.keepBackup(t, o.creto(t, "setup", "creto.yaml", "--yes", "--invite", address("deputy")))
+	c.admin.change(t, "agent renew till --scope usage")
 	scan(`"accepted"`, "5", "6", "7", "8")
 	for _, id := range []string{first, reserve("second"), reserve("third")} {
 		settle(id, http.StatusOK)
@@ -227,6 +230,8 @@ func TestLostBilling(t *testing.T) {
 	wantText(t, c.restore(t, backup), "a tenant admin has confirmed")
 	wantRefundsLeft("97")
 	wantText(t, c.reviewRestore(t, nil), "Invoices: INV-000001")
+	wantText(t, c.admin.try(t, "agent", "renew", "till").stderr, "may have had narrower terms", "--scope")
+	c.admin.change(t, "agent renew till --scope usage")
 	retry := refunder.post(t, "/reservations", object{"idempotency_key": "second", "meter": "refunds", "amount": "5"})
 	if retry.want(t, http.StatusForbidden, "before a restore"); strings.Contains(retry.body, "new idempotency key") {
 		t.Errorf("the refusal of a settled job suggests a new key: %s", retry.body)

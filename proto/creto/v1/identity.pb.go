@@ -940,9 +940,11 @@ type Link struct {
 	Body            []byte `protobuf:"bytes,8,opt,name=body,proto3" json:"body,omitempty"`
 	RegisteredIndex uint64 `protobuf:"varint,9,opt,name=registered_index,json=registeredIndex,proto3" json:"registered_index,omitempty"`
 	// 0 unless the link is revoked.
-	RevokedIndex  uint64 `protobuf:"varint,10,opt,name=revoked_index,json=revokedIndex,proto3" json:"revoked_index,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	RevokedIndex uint64 `protobuf:"varint,10,opt,name=revoked_index,json=revokedIndex,proto3" json:"revoked_index,omitempty"`
+	// True if a restore may have repeated the revocation. A narrower link that replaced this one is then lost.
+	RevokedByRestore bool `protobuf:"varint,11,opt,name=revoked_by_restore,json=revokedByRestore,proto3" json:"revoked_by_restore,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *Link) Reset() {
@@ -1043,6 +1045,13 @@ func (x *Link) GetRevokedIndex() uint64 {
 		return x.RevokedIndex
 	}
 	return 0
+}
+
+func (x *Link) GetRevokedByRestore() bool {
+	if x != nil {
+		return x.RevokedByRestore
+	}
+	return false
 }
 
 type GetChainRequest struct {
@@ -1780,7 +1789,7 @@ const file_creto_v1_identity_proto_rawDesc = "" +
 	"\x10registered_index\x18\x05 \x01(\x04R\x0fregisteredIndex\x12#\n" +
 	"\rrevoked_index\x18\x06 \x01(\x04R\frevokedIndex\x12\x19\n" +
 	"\buntil_ns\x18\a \x01(\x03R\auntilNs\x12&\n" +
-	"\x04read\x18\b \x01(\v2\x12.creto.v1.ReadInfoR\x04read\"\xa6\x02\n" +
+	"\x04read\x18\b \x01(\v2\x12.creto.v1.ReadInfoR\x04read\"\xd4\x02\n" +
 	"\x04Link\x12\x17\n" +
 	"\alink_id\x18\x01 \x01(\fR\x06linkId\x12\x16\n" +
 	"\x06parent\x18\x02 \x01(\fR\x06parent\x12\x16\n" +
@@ -1793,7 +1802,8 @@ const file_creto_v1_identity_proto_rawDesc = "" +
 	"\x04body\x18\b \x01(\fR\x04body\x12)\n" +
 	"\x10registered_index\x18\t \x01(\x04R\x0fregisteredIndex\x12#\n" +
 	"\rrevoked_index\x18\n" +
-	" \x01(\x04R\frevokedIndex\"\x89\x01\n" +
+	" \x01(\x04R\frevokedIndex\x12,\n" +
+	"\x12revoked_by_restore\x18\v \x01(\bR\x10revokedByRestore\"\x89\x01\n" +
 	"\x0fGetChainRequest\x12\x1f\n" +
 	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12 \n" +
 	"\alink_id\x18\x02 \x01(\fB\a\xbaH\x04z\x02h R\x06linkId\x12#\n" +
