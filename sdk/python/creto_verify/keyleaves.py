@@ -348,5 +348,6 @@ def _continuation(payload: bytes) -> _Continuation:
     f.int64(16), f.bstr(17, 16)
     if f.has(18) and not f.boolean(18):
         raise f.fail(18, "is false, so it must be omitted")
+    f.opt_uint(19), f.opt_uint(20)
     f.done()
     return _Continuation(how, ledger_id, epoch, set(voters), nodes, log_key)

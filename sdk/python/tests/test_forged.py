@@ -119,7 +119,8 @@ class Keys(Case):
         self.keys("recovered, of another ledger", 14, events=[("system.recovered", 30, signed(2, f3=bytes(32)))])
         self.keys("recovered with a restore's statement", 14, events=[("system.recovered", 30, signed(1))])
         self.keys("recovered, with a tail", events=[("system.recovered", 30, signed(2, f14=[{1: 9, 2: 1, 3: 0, 4: bytes(32)}], f15=1))], trusted=(A,))
-        self.keys("an unknown field", 14, events=[("system.recovered", 30, signed(2, f19=1))])
+        self.keys("an unknown field", 14, events=[("system.recovered", 30, signed(2, f21=1))])
+        self.keys("with a feature level and lost events", events=[("system.recovered", 30, signed(2, f19=9, f20=3))], trusted=(A,))
         self.keys("recovered, with agents stopped", events=[("system.recovered", 30, signed(2, f18=True))], trusted=(A,))
         restored = ("system.restored", 30, signed(1, f11=[D.id], f12=new, f13=LOG_VKEY))
         everybody = [line for n in (A, B, C) for line in interval(n, "-", START + 90)]
