@@ -128,7 +128,7 @@ def problem_error(status: int, problem: JSON) -> errors.CretoError:
 def _limit_hint(error: errors.LimitExceededError, hint: str) -> str:
     """Name the command that raises a limit. The ledger stores its hints, so they cannot change."""
     if isinstance(error, errors.BudgetExceededError) or "money budget" in hint:
-        advice = "an administrator can raise the budget with `creto budget raise`"
+        advice = "an administrator can raise the limit with `creto budget set`"
     else:
         advice = "an administrator can raise the limit with `creto quota set`"
     return hint.replace("ask who administers the account for a higher limit (quota.set)", advice)

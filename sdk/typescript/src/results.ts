@@ -127,7 +127,7 @@ export function errorOfRefusal(detail: Fields, status?: number): CretoError {
 /** Names the command that raises a limit. The ledger stores its hints, so they cannot change. */
 function limitHint(hint: string, isBudget: boolean): string {
   const advice = isBudget || hint.includes("money budget")
-    ? "an administrator can raise the budget with `creto budget raise`"
+    ? "an administrator can raise the limit with `creto budget set`"
     : "an administrator can raise the limit with `creto quota set`";
   return hint.replace("ask who administers the account for a higher limit (quota.set)", advice);
 }

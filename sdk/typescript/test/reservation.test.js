@@ -126,7 +126,7 @@ for (const [mode, connect] of modes) {
     for (const error of errors) {
       assert.ok(error instanceof BudgetExceededError, error.stack);
       assertHas(error, { currency: "EUR", limit: "1.00", remaining: "0.10", requested: "0.30" });
-      assert.match(error.hint, /`creto budget (raise|set)`/);
+      assert.match(error.hint, /`creto budget set`/);
     }
     await assertBudget(client, "0.00", "0.90");
   });

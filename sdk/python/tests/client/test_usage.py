@@ -94,7 +94,7 @@ def test_limits_name_the_level_that_refused(creto_cluster, agent, connect):
         assert (e.level_id, e.currency, e.limit) == (agent.account, "USD", 5)
         assert (e.remaining, e.requested) == (Decimal("1e-9"), Decimal("0.25"))
         assert e.resets_at == quota.value.resets_at
-        assert "`creto budget raise`" in e.hint
+        assert "`creto budget set`" in e.hint
     assert "`creto quota set`" in quota.value.hint
     assert {budget.limit: budget.resets_at for budget in client.budgets()}[9] is None
 
