@@ -262,9 +262,10 @@ func (f *faults) hangProvider() {
 func (f *faults) failProvider() {
 	for _, script := range []provider.Script{{Status: http.StatusTooManyRequests}, {Status: http.StatusInternalServerError}, {Fail: "drop"}} {
 		f.provider.SetScript(script)
-		before := f.provider.Bill().Requests
+		countCalls := func() int { return len(slices.DeleteFunc(f.provider.Bill().Calls, isProbe)) }
+		before := countCalls()
 		// One call of each worker may have read the previous script.
-		waitFor(f.t, "a failed call", func() bool { return f.provider.Bill().Requests > before+len(f.workers) })
+		waitFor(f.t, "a failed call", func() bool { return countCalls() > before+len(f.workers) })
 		f.provider.SetScript(provider.Script{})
 		f.await(f.workers, modelCall)
 	}
