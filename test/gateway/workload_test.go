@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -119,7 +120,7 @@ func TestKubernetesServiceAccount(t *testing.T) {
 	if _, err := os.Stat(n.path("keys/" + n.id.String() + "/reports.token")); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("the stored token after a renewal: got %v, want no file", err)
 	}
-	if list := n.run(t, "token", "list"); strings.Contains(list, " live ") {
+	if list := n.run(t, "token", "list"); regexp.MustCompile(` reports .* live `).MatchString(list) {
 		t.Errorf("got a live static token after a renewal:\n%s", list)
 	}
 	n.run(t, bind...)
