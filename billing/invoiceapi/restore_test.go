@@ -95,13 +95,13 @@ func TestLostUsageKeepsItsSenderIDAndTime(t *testing.T) {
 	d.send(known, newer)
 	d.uploadWithoutAddenda()
 	d.restore(backup) // its quota has no room
-	for e, wantLink := range map[*nhi.Event]nhi.LinkID{known.Event: link.ID, newer.Event: {}} {
+	for _, e := range []*nhi.Event{known.Event, newer.Event} { // the earlier delegation replaces the lost one
 		r := d.Submit(ledgertest.Signed{Event: e, By: bot})[0]
 		if r.State != ledger.Duplicate {
 			t.Fatalf("got %s for a replay, want a duplicate", r.State)
 		}
 		got := must(nhi.DecodeEvent(d.Stored(r.Index).Payload))(t)
-		if got.Agent != bot.ID || got.ID != e.ID || got.ClientTime != e.ClientTime || got.Link != wantLink {
+		if got.Agent != bot.ID || got.ID != e.ID || got.ClientTime != e.ClientTime || got.Link != link.ID {
 			t.Errorf("got %+v, want the sender, ID and time of %+v", got, e)
 		}
 	}

@@ -70,8 +70,8 @@ func billedUntil(issued []*cretov1.Invoice, from, to int64, loc *time.Location) 
 	case to <= last.GetToNs():
 		return nil, nil
 	case from != first.GetFromNs():
-		return nil, newError(WrongPeriod, "the log must start where invoice %s starts: both are in one billing period and share its tiers and minimums",
-			first.GetNumber()).withPeriod(rfc3339(first.GetFromNs()), rfc3339(to))
+		return nil, newError(WrongPeriod, "the period must be from %s, like that of invoice %s: both are in one billing period and share its tiers and minimums",
+			rfc3339(first.GetFromNs()), first.GetNumber()).withPeriod(rfc3339(first.GetFromNs()), rfc3339(to))
 	}
 	return last, nil
 }

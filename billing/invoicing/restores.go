@@ -48,7 +48,7 @@ func (g *gap) notes(from, to int64, byEventTime bool) (notes []string) {
 		unknown = c.Through
 	}
 	if unknown < to && from < g.Resumed {
-		notes = append(notes, fmt.Sprintf("Usage from %s to %s is unknown after a failure of the ledger, and may be missing from this invoice.", text(unknown), text(g.Resumed)))
+		notes = append(notes, fmt.Sprintf("Some usage from %s to %s is unknown after a failure of the ledger, and may be missing from this invoice.", text(unknown), text(g.Resumed)))
 	}
 	if g.recorded == 0 || byEventTime {
 		return notes

@@ -127,7 +127,7 @@ func (r *Recorder) rebuild(account nhi.ID) (parent nhi.ID, _ error) {
 			return parent, err
 		}
 		if _, exists := meter.LookupAccount(v, id); exists {
-			parent = id
+			parent, r.created[id] = id, r.created[id] || a.created[id].entry != nil
 		}
 	}
 	return cmp.Or(parent, v.Tenant().ID), nil

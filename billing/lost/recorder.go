@@ -15,7 +15,6 @@ import (
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
-	"github.com/creto-systems/creto/nhi/registry"
 )
 
 // maxPending is how many usage events a Recorder collects before it records them.
@@ -40,7 +39,7 @@ type Recorder struct {
 	jobs    map[requestID]int64   // the commit time of the reservation whose settlements count
 
 	replayable map[nhi.Digest][]*replayable // of all branches
-	created    map[nhi.ID]bool              // the people and personal agents that are recorded again
+	created    map[nhi.ID]bool              // the people, personal agents and accounts that are recorded again
 
 	branch *branch // nil before a branch's first event
 	number int     // of the branch
@@ -202,8 +201,8 @@ func (r *Recorder) queue(x *entry, ev restorelog.Event, done func(refusal string
 		id := sha256.Sum256(append(ev.Agent[:], ev.ID[:]...))
 		ev.Agent, ev.ID, ev.Link, ev.Seq = nhi.ID{}, [16]byte(id[:16]), nhi.LinkID{}, nhi.Seq{}
 	}
-	if _, err := registry.ResolveLink(ledger.RegistryView(r.restored), ev.Link, r.restored.NextIndex()); err != nil {
-		ev.Link = nhi.LinkID{} // the delegation is lost too
+	if err := r.replaceLostLink(&ev.Event); err != nil {
+		return err
 	}
 	id := requestID{ev.Agent, ev.ID}
 	if x != nil {

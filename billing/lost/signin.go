@@ -1,6 +1,8 @@
 package lost
 
 import (
+	"slices"
+
 	access "github.com/creto-systems/creto/access/kind"
 	"github.com/creto-systems/creto/access/people"
 	"github.com/creto-systems/creto/access/signin"
@@ -8,6 +10,7 @@ import (
 	"github.com/creto-systems/creto/ledger/restorelog"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
+	"github.com/creto-systems/creto/nhi/registry"
 )
 
 // signIns follows the sign-in rules and people of a branch. A rule decides the parent of a personal
@@ -29,7 +32,7 @@ type signIn struct {
 }
 
 func isAboutSignIn(name string) bool {
-	return name == access.Rules || name == access.Person || name == access.SCIMMember || name == access.Agent || name == access.Token
+	return slices.Contains([]string{access.Rules, access.Person, access.SCIMMember, access.Agent, access.Token, access.SignOut}, name)
 }
 
 // person returns what the branch has recorded about a human.
@@ -77,7 +80,14 @@ func (r *Recorder) addSignIn(x *entry) error {
 		}
 		return r.followRule(x, p)
 	case *access.TokenBody:
+		if err := r.recordDelegation(x, b); err != nil {
+			return err
+		}
 		return r.followRule(x, r.person(b.Human))
+	case *access.SignOutBody:
+		if _, err := registry.ResolveToken(ledger.RegistryView(r.restored), b.Token, r.restored.NextIndex()); err == nil {
+			return r.queue(x, restorelog.Event{Event: x.signed}, nil)
+		}
 	}
 	return nil
 }
@@ -92,18 +102,60 @@ func (r *Recorder) recordPersonalAgent(x *entry, b *access.AgentBody) error {
 		person := access.PersonBody{
 			Human: b.Human, Subject: last.subject, Rule: r.person(b.Human).Rule, Groups: people.Get(r.restored, b.Human).ClaimedGroups,
 		}
-		if err := r.recordIdentity(last.entry, b.Human, &person); err != nil {
+		if err := r.recordSignIn(last.entry, b.Human, &person); err != nil {
 			return err
 		}
 	}
-	return r.recordIdentity(x, b.Agent, b)
+	err := r.recordSignIn(x, b.Agent, b)
+	r.created[b.Account] = r.created[b.Agent]
+	return err
 }
 
-func (r *Recorder) recordIdentity(x *entry, id nhi.ID, body access.Body) error {
+// recordDelegation gives a personal agent that has none a delegation, by which usage belongs to a
+// person. Only a token creates one, so it records a token that nobody has.
+func (r *Recorder) recordDelegation(x *entry, b *access.TokenBody) error {
+	if link, err := r.newestLink(b.Agent); err != nil || !link.IsZero() || !r.Has(b.Agent) {
+		return err
+	}
+	unusable := access.TokenBody{Human: b.Human, Agent: b.Agent, Token: b.Token, Provider: b.Provider, Device: b.Device}
+	unusable.Token[0]++
+	return r.recordSignIn(x.withoutAddenda(), b.Agent, &unusable)
+}
+
+// newestLink returns the newest delegation to an identity in the new log, or zero.
+func (r *Recorder) newestLink(id nhi.ID) (link nhi.LinkID, _ error) {
+	v, err := r.view()
+	if err != nil {
+		return link, err
+	}
+	if links := registry.NewestLinksTo(ledger.RegistryView(v), id, 1); len(links) > 0 {
+		link = links[0]
+	}
+	return link, nil
+}
+
+// replaceLostLink puts an event under its sender's newest delegation if the restore has lost its own.
+func (r *Recorder) replaceLostLink(ev *nhi.Event) (err error) {
+	if !ev.Link.IsZero() && !hasLink(r.restored, ev.Link) {
+		ev.Link, err = r.newestLink(ev.Agent)
+	}
+	return err
+}
+
+func hasLink(v ledger.View, id nhi.LinkID) bool {
+	_, err := registry.ResolveLink(ledger.RegistryView(v), id, v.NextIndex())
+	return err == nil
+}
+
+// recordSignIn records a node's event about an identity.
+func (r *Recorder) recordSignIn(x *entry, id nhi.ID, body access.Body) error {
 	ev := restorelog.Event{Event: x.signed, Addenda: x.addenda}
-	ev.Kind, ev.Body = body.Kind(), canon.MustMarshal(body)
+	ev.ID, ev.Kind, ev.Body = newID(x.Leaf, 0), body.Kind(), canon.MustMarshal(body) // a move can need the event's own ID
 	return r.record(x, ev, func(refusal string) { r.created[id] = r.created[id] || refusal == "" })
 }
+
+// Created returns the identities and accounts that the Recorder has created again. It keeps adding to the map.
+func (r *Recorder) Created() map[nhi.ID]bool { return r.created }
 
 // Has reports whether the new log has an identity: the backup has it, or the Recorder has created it again.
 func (r *Recorder) Has(id nhi.ID) bool {

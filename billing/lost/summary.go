@@ -21,6 +21,13 @@ type Summary struct {
 	Unrecorded []Unrecorded `json:"unrecorded,omitempty"`
 }
 
+// Add adds the summary of another branch.
+func (s *Summary) Add(other Summary) {
+	s.Usage, s.Records = s.Usage+other.Usage, s.Records+other.Records
+	s.Invoices, s.CreditNotes = append(s.Invoices, other.Invoices...), append(s.CreditNotes, other.CreditNotes...)
+	s.Prices, s.Unrecorded = append(s.Prices, other.Prices...), append(s.Unrecorded, other.Unrecorded...)
+}
+
 // Unrecorded is lost events that are not recorded as they were.
 type Unrecorded struct {
 	What   string `json:"what"` // such as "invoice INV-000007"
@@ -76,7 +83,8 @@ func (b *branch) listOpenWork() {
 		if c := b.calls[index]; c.state.IsCall() {
 			b.list(Unrecorded{
 				What: "model calls of account " + c.account.String(), Reason: "they were under way, so only their reservations are known",
-				Fix: "compare the provider's bill with the account's budget, and record the difference with `creto usage add`",
+				Fix: "compare the provider's bill with the account's budget; to record the difference, run `creto setup FILE --export keys`, and " +
+					"`CRETO_CONFIG=keys/authority/config.yaml creto usage add cost_usd=AMOUNT --as keys/authority/authority.key --account " + c.account.String() + "`",
 			}, []verify.Quantity{c.reserved})
 		}
 	}

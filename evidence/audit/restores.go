@@ -10,6 +10,7 @@ import (
 
 	"github.com/creto-systems/creto/evidence"
 	"github.com/creto-systems/creto/ledger/verify"
+	"github.com/creto-systems/creto/nhi"
 )
 
 // kindRestored is the entry that a restore or recovery leaves in a tenant's log from feature level 4.
@@ -73,6 +74,9 @@ type restore struct {
 	row      *row  // nil if the tenant's log has no entry
 	inPeriod bool  // of its entry
 	overlaps bool  // the lost interval overlaps the period
+
+	index uint64 // of its entry
+	usage uint64 // entries of usage that it has recorded again
 }
 
 // restores finds the restores that concern a period.
@@ -102,6 +106,11 @@ func (t *restores) add(e *entry) {
 			t.logged = append(t.logged, r)
 		}
 	}
+	if by, again := nhi.LostUsageIndex(e.Token); again && e.accepted() && e.is("usage", "usage.external") && len(t.logged) > 0 {
+		if last := t.logged[len(t.logged)-1]; last.index == by {
+			last.usage++
+		}
+	}
 	if e.Index < t.header.A || e.Index >= t.header.B {
 		return
 	}
@@ -118,6 +127,7 @@ func (t *restores) read(e *entry) *restore {
 	r := &restore{
 		recovery: b.at(1).uint() == 2, stopped: b.at(8).bool(), cutoff: int64(b.at(2).uint()), exact: true,
 		time: int64(b.at(3).uint()), resumed: int64(max(b.at(3).uint(), b.at(4).uint())), row: e.row(), inPeriod: !e.outside,
+		index: e.Index,
 	}
 	if e.payloadMissing() { // the entry may be about any earlier time
 		r.exact, r.overlaps = false, true
@@ -174,6 +184,10 @@ func (r *restore) summary() evidence.AuditRestore {
 		cutoff += " (not recorded here)"
 	}
 	s.Text = fmt.Sprintf("%s and resumed at %s. Entries committed after %s and before it resumed are not in the log.", what, resumed, cutoff)
+	if r.usage > 0 {
+		s.Text += fmt.Sprintf(" The restore recorded usage of that time again (entries: %d). Model calls among it are listed as usage, "+
+			"so the cost of model calls here omits them, and the monthly statement includes them.", r.usage)
+	}
 	if !r.overlaps {
 		s.Text += " That interval is outside the period."
 	}

@@ -146,3 +146,14 @@ func TestRequestsAfterARestore(t *testing.T) {
 		"pending,,no,,no,1", "pending,,no,,no,0")
 	equal(t, "exceptions", []string{s.Pack.ExceptionText()}, "restores (1), approved-after-restore (1), steps-ended-early (1), break-glass-unreviewed (1)")
 }
+
+func TestRestoreCountsTheUsageThatItRecordedAgain(t *testing.T) {
+	f := newFixture(t)
+	index, _ := f.restore(ledger.Restored)
+	for _, by := range []uint64{index, index + 1} { // the second is from an admin's event at feature level 8
+		f.add("usage", body{}, func(l *verify.Leaf) { l.Token = nhi.LostUsageToken(by, ledger.LostEvent) })
+	}
+	if _, s := f.build(packOfAll()); !strings.Contains(s.Restores[0].Text, "again (entries: 1)") {
+		t.Errorf("got %q, want one entry of usage", s.Restores[0].Text)
+	}
+}

@@ -82,7 +82,11 @@ func (r *replayer) describeErasures(known replay.Header, repeated bool) string {
 	if r.out.Loss == "" && r.cfg.Until.IsZero() {
 		return ""
 	}
-	text := fmt.Sprintf("Data that was erased after %s can be back; erase it again.", formatTime(time.Unix(0, known.Created)))
+	until := formatTime(time.Unix(0, known.Created))
+	if slices.ContainsFunc(r.all, func(e entry) bool { return e.number > r.entry.number && e.restore != r.entry.restore }) {
+		until = "the last event that this restore reads" // it also reads the logs of the clusters that followed
+	}
+	text := fmt.Sprintf("Data that was erased after %s can be back; erase it again.", until)
 	if repeated {
 		text = "Any later erasures were repeated, so their data stays unreadable. " + text
 	}

@@ -40,6 +40,9 @@ type change struct {
 
 	identity nhi.ID // that stop concerns
 	isNewer  bool   // the backup lacks that identity
+
+	event *event // set while the backup lacks something that the change names
+	rule  rule
 }
 
 // changes collects the changes of a tenant.
@@ -48,6 +51,8 @@ type changes struct {
 	cutoff int64
 	shared uint64 // the size of the log that the backup and the current branch have in common
 	setup  setupRuns
+	// created has the identities and accounts that the restore has created again.
+	created map[nhi.ID]bool
 
 	list       []change
 	counts     map[string]int  // by kind, including those above maxChanges
@@ -117,9 +122,8 @@ func (c *changes) describe(e *segment.Event) (*change, error) {
 		found.Class = restorereview.Stop
 	}
 	if known {
-		found.Advice, _ = c.render(r.repeat, body)
-		found.setSteps(ev)
-	} else if !r.lifts && (changesStatus(kind) || kind == oversight.Stop) {
+		found.makeRepeatable(ev, r)
+	} else if found.event, found.rule = ev, r; !r.lifts && (changesStatus(kind) || kind == oversight.Stop) {
 		found.setSteps(ev)
 		found.isNewer = true
 	}
@@ -133,11 +137,23 @@ func (c *changes) describe(e *segment.Event) (*change, error) {
 	return found, nil
 }
 
+// makeRepeatable gives a change the command and the steps that repeat it.
+func (c *change) makeRepeatable(e *event, r rule) {
+	c.Advice, _ = e.changes.render(r.repeat, e.body)
+	c.setSteps(e)
+}
+
 // final returns the changes in the order of their times, with only the last one of each setting.
 func (c *changes) final() []change {
 	slices.SortStableFunc(c.list, func(a, b change) int { return cmp.Compare(a.Time, b.Time) })
 	last := make(map[string]int64)
-	for _, found := range c.list {
+	for i := range c.list {
+		found := &c.list[i]
+		if found.event != nil { // a later event may have needed its account
+			if _, known := c.render(found.rule.text, found.event.body); known {
+				found.makeRepeatable(found.event, found.rule)
+			}
+		}
 		last[found.subject] = found.Time
 	}
 	return slices.DeleteFunc(c.list, func(found change) bool {
@@ -161,7 +177,7 @@ func (c *changes) omitted() (problems []string) {
 	return problems
 }
 
-// render fills in a phrase, and reports whether the backup has everything that it names.
+// render fills in a phrase, and reports whether the restored ledger has everything that it names.
 func (c *changes) render(phrase string, body map[string]any) (text string, known bool) {
 	known = true
 	parts := kinds.Render(phrase, func(s string) string { return s }, func(field, format string) []string {
@@ -175,7 +191,7 @@ func (c *changes) render(phrase string, body map[string]any) (text string, known
 	return strings.Join(parts, ""), known
 }
 
-// format returns a field's text, and whether the backup has the object that it names.
+// format returns a field's text, and whether the restored ledger has the object that it names.
 func (c *changes) format(value any, format string) (text string, known bool) {
 	if items, ok := value.([]any); ok {
 		words := make([]string, len(items))
@@ -196,10 +212,10 @@ func (c *changes) format(value any, format string) (text string, known bool) {
 	switch format {
 	case "identity":
 		_, err := registry.ResolveIdentity(identities, id, size)
-		return text, err == nil
+		return text, err == nil || c.created[id]
 	case "account":
 		_, ok := meter.LookupAccount(c.view, id)
-		return text, ok || id == c.view.Tenant().ID
+		return text, ok || id == c.view.Tenant().ID || c.created[id]
 	case "index":
 		index, _ := value.(uint64)
 		return text, index < c.shared

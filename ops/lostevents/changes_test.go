@@ -29,7 +29,7 @@ import (
 // leaf of its own, or that are in the lists of usage, invoices and credit notes.
 const withoutRule = `
 access.agent access.connect access.profile access.role_token access.rotate_tokens access.scim_link
-access.sender_token access.token admin.act admin.finalize admin.join_token.add admin.join_token.redeem
+access.sender_token access.sign_out access.token admin.act admin.finalize admin.join_token.add admin.join_token.redeem
 admin.kek.rotate admin.log_key.add admin.log_key.retire admin.member admin.min_suite admin.node.add
 admin.node.remove admin.read_token.add admin.retention.terms admin.tenant.create admin.tenant.limits
 admin.tz admin.update.accept admin.update.enroll approval.comment approval.decide approval.report

@@ -122,3 +122,35 @@ func TestNewerPersonWhoWasRevokedCannotSignIn(t *testing.T) {
 	})
 	w.Want(verify.OutcomeUnauthorized, w.Submit(w.Event(w.Node, access.Person, person))...)
 }
+
+func TestChangeOfANewerPersonsBudgetCanBeRepeated(t *testing.T) {
+	w, backup, person := newPerson(t)
+	agent := &access.AgentBody{Human: person.Human, Agent: ledgertest.ID("agent"), Account: ledgertest.ID("account")}
+	w.Accepted(w.Submit(w.Event(w.Node, access.Agent, agent))...)
+	w.administer(meter.Set, meter.QuotaBody{Account: agent.Account, Meter: "cost_usd", Period: meter.Total, Limit: 1, Mode: meter.Block})
+
+	item := w.restore(backup, Config{Later: w.snapshot()}).Items[0]
+	if item.Repeat == nil {
+		t.Fatalf("got %+v, want a change that the review can repeat", item)
+	}
+	w.administer(item.Repeat.Kind, rawBody(item.Repeat.Body))
+}
+
+func TestEndedTokenStaysEnded(t *testing.T) {
+	w, _, person := newPerson(t)
+	agent := &access.AgentBody{Human: person.Human, Agent: ledgertest.ID("agent"), Account: ledgertest.ID("account")}
+	token := &access.TokenBody{Human: person.Human, Agent: agent.Agent, Token: nhi.Digest{7}, Provider: "https://id.example.com"}
+	w.Accepted(w.Submit(w.Event(w.Node, access.Agent, agent))...)
+	w.Accepted(w.Submit(w.Event(w.Node, access.Token, token))...)
+	backup := w.Backup()
+	w.Accepted(w.Submit(w.Event(w.Node, access.SignOut, &access.SignOutBody{Token: token.Token}))...)
+
+	if items := w.restore(backup, Config{Later: w.snapshot()}).Items; len(items) > 0 {
+		t.Errorf("got %+v, want nothing to review", items)
+	}
+	w.WithView(w.Tenant, func(v ledger.View) {
+		if stored, err := registry.ResolveToken(ledger.RegistryView(v), token.Token, v.NextIndex()); err == nil && stored.EndedBy == 0 {
+			t.Error("the token works again")
+		}
+	})
+}

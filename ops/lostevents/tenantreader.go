@@ -28,16 +28,18 @@ type tenantReader struct {
 	// listed has the commit times of the events so far. Two branches share their first ones.
 	listed      map[int64]bool
 	through     time.Time
-	readArchive bool // to the end of the first branch
-	summaries   []lost.Summary
-	failed      error // of the new log
+	readArchive bool         // to the end of the first branch
+	summary     lost.Summary // of all branches
+	failed      error        // of the new log
 }
 
 func newTenantReader(c *Config, view ledger.View, h history) *tenantReader {
-	return &tenantReader{
+	r := &tenantReader{
 		cfg: c, view: view, start: h, main: h, listed: make(map[int64]bool), signIns: make(map[nhi.ID]bool),
 		changes: newChanges(view, h.cutoff, c.Setup), recorder: lost.NewRecorder(c.Log, view),
 	}
+	r.changes.created = r.recorder.Created()
+	return r
 }
 
 // read follows the archive and the later log that continues it, and then the other branches of each.
@@ -122,7 +124,8 @@ func (r *tenantReader) follow(l *laterLog, from uint64, add func(*segment.Event)
 func (r *tenantReader) finishBranch() {
 	r.changes.setup.to = 0 // a run does not continue in another branch
 	summary, err := r.recorder.Finish(len(r.main.problems) == 0)
-	r.summaries, r.failed = append(r.summaries, summary), errors.Join(r.failed, err)
+	r.summary.Add(summary)
+	r.failed = errors.Join(r.failed, err)
 }
 
 // readOther reads a later log that the first branch does not lead to.
@@ -200,9 +203,7 @@ func (r *tenantReader) coverage() Coverage {
 
 // notes returns what was recorded again, and the warnings.
 func (r *tenantReader) notes() (items []restorereview.Item) {
-	for i := range r.summaries {
-		items = append(items, describeSummary(r.view, &r.summaries[i])...)
-	}
+	items = describeSummary(r.view, &r.summary)
 	for _, problem := range slices.Concat(r.main.problems, r.changes.omitted()) {
 		items = append(items, warning(problem))
 	}

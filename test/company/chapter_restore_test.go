@@ -223,6 +223,9 @@ func TestLostBilling(t *testing.T) {
 	for range 3 {
 		c.modelsAt(c.hosts[0], ada.token).claude(t, "Hello.").wantAnswer(t)
 	}
+	newcomer := c.people["ben"]
+	newcomer.login(t)
+	c.modelsAt(c.hosts[0], newcomer.token).claude(t, "Hello.").wantAnswer(t)
 	checkBills(t, c.company, fault{})
 	tokens, models := modelTokens(), find(t, draft("Hooli", "models"), `(?m)^total +(\S+)$`)
 	wantText(t, issue("first.json"), "INV-000001")
@@ -230,6 +233,7 @@ func TestLostBilling(t *testing.T) {
 	wantText(t, c.restore(t, backup), "a tenant admin has confirmed")
 	wantRefundsLeft("97")
 	wantText(t, c.reviewRestore(t, nil), "Invoices: INV-000001")
+	find(t, c.admin.creto(t, "usage", "statement", time.Now().UTC().Format("2006-01")), `,`+address(newcomer.name)+`,.*,`+provider.Claude+`,`)
 	wantText(t, c.admin.try(t, "agent", "renew", "till").stderr, "may have had narrower terms", "--scope")
 	c.admin.change(t, "agent renew till --scope usage")
 	retry := refunder.post(t, "/reservations", object{"idempotency_key": "second", "meter": "refunds", "amount": "5"})

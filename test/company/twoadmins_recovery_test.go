@@ -145,6 +145,8 @@ func (c *commandsOfTwo) restore(t *testing.T, backup string) string {
 const ruleIsLost = "the restored cluster lacks the rule of two admins"
 
 func (c *commandsOfTwo) restoreKeepsRule(t *testing.T, backup string) {
+	c.admin.change(t, "identity suspend "+address("ben"))
+	c.both(t, "erase subject "+c.people["ben"].id) // the restore repeats it, which is no exception
 	start := time.Now()
 	printed := c.restore(t, backup)
 	wantText(t, printed, "The rotation is finished")

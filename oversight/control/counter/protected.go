@@ -36,6 +36,9 @@ func mayBeProtected(ev *ledger.Event) bool {
 
 // authorizationOf returns what lets a protected event pass, or nil. The view must not show the event yet.
 func authorizationOf(v ledger.View, ev *ledger.Event) *control.State {
+	if ev.Lost { // a restore repeats what has passed the rule before
+		return nil
+	}
 	if twoadmins.IsException(v, ev) {
 		emergency, _ := setuprun.EmergencyOf(v, ev)
 		return &control.State{Type: control.KeyState, ReasonAt: emergency.Index, Reason: emergency.Reason}
