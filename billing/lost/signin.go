@@ -32,7 +32,7 @@ type signIn struct {
 }
 
 func isAboutSignIn(name string) bool {
-	return slices.Contains([]string{access.Rules, access.Person, access.SCIMMember, access.Agent, access.Token, access.SignOut}, name)
+	return slices.Contains([]string{access.Rules, access.Person, access.SCIMLink, access.SCIMMember, access.Agent, access.Token, access.SignOut}, name)
 }
 
 // person returns what the branch has recorded about a human.
@@ -47,7 +47,7 @@ func (r *Recorder) person(human nhi.ID) *signin.Person {
 // addSignIn notes how an event creates or moves a personal account.
 func (r *Recorder) addSignIn(x *entry) error {
 	decode := access.Decode
-	if x.Leaf.Kind == access.SCIMMember {
+	if x.Leaf.Kind == access.SCIMLink || x.Leaf.Kind == access.SCIMMember {
 		decode = access.DecodeSCIM
 	}
 	body, err := decode(x.Leaf.Kind, x.signed.Body)
@@ -61,6 +61,10 @@ func (r *Recorder) addSignIn(x *entry) error {
 		r.person(b.Human).Rule = b.Rule
 		if earlier := r.branch.signIns.last[b.Human]; len(x.addenda) > 0 || earlier.subject != b.Subject { // keep the one with the name
 			r.branch.signIns.last[b.Human] = signIn{x, b.Subject}
+		}
+	case *access.SCIMLinkBody: // the first sign-in of a provisioned person
+		if r.Has(b.Human) && people.Get(r.restored, b.Human).Subject == (nhi.Digest{}) {
+			return r.recordSignIn(x, b.Human, b)
 		}
 	case *access.SCIMMemberBody:
 		if _, seen := r.branch.signIns.last[b.Human]; !seen && b.Subject != (nhi.Digest{}) {

@@ -6,11 +6,13 @@ import (
 	"strings"
 
 	access "github.com/creto-systems/creto/access/kind"
+	"github.com/creto-systems/creto/access/people"
 	"github.com/creto-systems/creto/evidence/timeline/kinds"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/segment"
 	message "github.com/creto-systems/creto/messaging/kind"
 	meter "github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
 	"github.com/creto-systems/creto/nhi/registry"
 	oversight "github.com/creto-systems/creto/oversight/kind"
@@ -113,6 +115,7 @@ var rules = map[string]func(*event) rule{
 	ledger.KindTenantDelegate: toggle("delegated", without("delegated"),
 		say("Turned delegated administration off", "creto tenant set --delegated-admin=false")),
 
+	access.Person: personRule,
 	access.AcceptAgent: toggle("accept {human} {agent}", with("withdraw"),
 		say("{human:identity} withdrew their connections from {agent:identity}",
 			"they repeat it on the console's Connections page")),
@@ -163,6 +166,16 @@ var rules = map[string]func(*event) rule{
 		e.body["signer"] = e.Leaf.Agent
 		return ifKnown("{signer:identity} published new messaging keys", "it publishes them again")(e)
 	},
+}
+
+// personRule omits a person who first signed in after the backup, because no group of theirs comes back.
+func personRule(e *event) rule {
+	var b access.PersonBody
+	if canon.Unmarshal(e.encoded, &b) == nil && people.Get(e.changes.view, b.Human).Subject == (nhi.Digest{}) {
+		return rule{lifts: true}
+	}
+	return ifKnown("The identity provider changed the groups of {human:identity}",
+		"have them sign in again, or run creto identity suspend {human} until they can")(e)
 }
 
 func stopRule(e *event) rule {

@@ -233,7 +233,7 @@ func TestLostBilling(t *testing.T) {
 	wantText(t, c.restore(t, backup), "a tenant admin has confirmed")
 	wantRefundsLeft("97")
 	wantText(t, c.reviewRestore(t, nil), "Invoices: INV-000001")
-	find(t, c.admin.creto(t, "usage", "statement", time.Now().UTC().Format("2006-01")), `,`+address(newcomer.name)+`,.*,`+provider.Claude+`,`)
+	find(t, c.admin.try(t, "usage", "statement", time.Now().UTC().Format("2006-01")).stdout, `(?m)^(.*),`+address(newcomer.name)+`,.*,`+provider.Claude+`,`)
 	wantText(t, c.admin.try(t, "agent", "renew", "till").stderr, "may have had narrower terms", "--scope")
 	c.admin.change(t, "agent renew till --scope usage")
 	retry := refunder.post(t, "/reservations", object{"idempotency_key": "second", "meter": "refunds", "amount": "5"})
