@@ -33,12 +33,19 @@ func (c *Command) InstallGitHook(client, program, stateDir, agent string) (*gith
 	if err == nil {
 		variables, err = githook.Install(session, stateDir, c.Env[githook.ParametersVariable])
 	}
+	var wrapper string
+	if err == nil {
+		wrapper, err = githook.InstallWrapper(stateDir)
+	}
 	var run *githook.Run
 	if err == nil {
 		run, err = githook.StartRun(session, stateDir, agent, client)
 	}
 	if err != nil {
 		return nil, errors.Join(err, os.RemoveAll(dir))
+	}
+	if path := c.Env["PATH"]; wrapper != "" && path != "" {
+		variables["PATH"] = wrapper + string(os.PathListSeparator) + path
 	}
 	maps.Copy(c.Env, variables)
 	c.Env[githook.SessionVariable] = absolute

@@ -1,6 +1,7 @@
 package controls
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/creto-systems/creto/nhi"
@@ -28,8 +29,14 @@ type session struct {
 	id    nhi.Digest
 }
 
+// pushLimit says which pushes a laptop cannot observe.
+const pushLimit = "that a laptop made no other push: one that runs without git or without the session's variables, as under env -i or sudo, can leave no trace"
+
 func (d *deriver) startSessions() {
 	s, from := d.summary, d.statement.UnobservedFrom
+	if d.statement.CountsUnobserved {
+		s.Limits = slices.Concat(s.Limits, []string{pushLimit})
+	}
 	if s.Page.Level9 = d.statement.CountsUnobserved; !s.Page.Level9 || from >= d.to {
 		return
 	}

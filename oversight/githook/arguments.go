@@ -17,6 +17,7 @@ type arguments struct {
 
 	force, deletes, dryRun bool
 	leases                 map[string]string // the old commit that --force-with-lease names for a ref
+	branches               bool              // --all
 	moreRefs               bool              // an option such as --tags adds refs, without force
 	unknown                bool              // there is another option, such as --mirror or an abbreviation
 }
@@ -49,7 +50,9 @@ func parseArguments(words []string) arguments {
 			a.deletes = true
 		case word == "-n", word == "--dry-run":
 			a.dryRun = true
-		case word == "--all", word == "--branches", word == "--tags", word == "--follow-tags":
+		case word == "--all", word == "--branches":
+			a.branches = true
+		case word == "--tags", word == "--follow-tags":
 			a.moreRefs = true
 		default:
 			a.unknown = true

@@ -2,6 +2,7 @@ package githook
 
 import (
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -24,7 +25,7 @@ const endedRetention = 90 * 24 * time.Hour
 // lasts. It is not in the temporary directory, where another user could create it.
 func endedFile(s Session, stateDir string) (string, error) {
 	digest := sha256.Sum256([]byte(s))
-	return filepath.Abs(filepath.Join(stateDir, "git-ended", fmt.Sprintf("%x", digest[:16])))
+	return filepath.Abs(filepath.Join(publicDir(stateDir), "git-ended", fmt.Sprintf("%x", digest[:16])))
 }
 
 // StopPushes makes git refuse the pushes of the processes that outlive a session, because nobody would
@@ -35,14 +36,20 @@ func (s Session) StopPushes(stateDir string) error {
 		return err
 	}
 	dir := filepath.Dir(file)
-	if err := os.MkdirAll(dir, 0o700); err != nil {
+	if err := makeReadableDir(dir); err != nil {
 		return err
 	}
-	entries, _ := os.ReadDir(dir) // the next run deletes the old ones
+	removeOld(dir, endedRetention)
+	return errors.Join(maybe.WriteFile(file, []byte(endedSettings), 0o644), os.Chmod(file, 0o644))
+}
+
+// removeOld deletes a directory's files that are older than an age. It ignores errors, because the next
+// session tries again.
+func removeOld(dir string, age time.Duration) {
+	entries, _ := os.ReadDir(dir)
 	for _, entry := range entries {
-		if info, err := entry.Info(); err == nil && time.Since(info.ModTime()) > endedRetention {
+		if info, err := entry.Info(); err == nil && time.Since(info.ModTime()) > age {
 			_ = os.Remove(filepath.Join(dir, entry.Name()))
 		}
 	}
-	return maybe.WriteFile(file, []byte(endedSettings), 0o600)
 }

@@ -69,6 +69,9 @@ if [ "$name $1" = "reference-transaction committed" ] && untraced_push && [ ! -e
 	} >"$session/$id" && mv "$session/$id" "$session/trace/$id"
 fi 2>/dev/null
 
+# Git has put its own directory before git.sh, and a hook can be an installer too.
+PATH=${0%/*}-bin:$PATH
+
 if [ "$name" != pre-push ]; then
 	[ -x "$hooks/$name" ] || exit 0
 	exec "$hooks/$name" "$@"
@@ -81,7 +84,10 @@ case $2 in
 /* | ./* | ../* | file://*) ;;
 *)
 	session=$(own_git config creto.session)
-	if [ ! -r "$session/check" ]; then
+	if [ ! -r "$session/check" ] && [ ! -O "$0" ]; then
+		echo "creto: nothing was pushed, because Creto cannot check a coding agent's push as another user; push without sudo" >&2
+		exit 1
+	elif [ ! -r "$session/check" ]; then
 		echo "creto: nothing was pushed, because the coding agent's session that started this process has ended; push from another shell" >&2
 		exit 1
 	fi

@@ -78,6 +78,7 @@ func TestPredict(t *testing.T) {
 	replace := fmt.Sprintf("git push --force-with-lease=refs/heads/main:%s origin %s:refs/heads/main", c.old, c.new)
 	for command, want := range map[string]string{
 		"git push -f": replace, "git push -uf origin HEAD": replace, "git push origin +main": replace, replace: replace,
+		"git push -f --all": replace, `export A=$(id -u); . ./env && B=1 git push -f`: replace,
 		`cd . && git -C . push --force-with-lease "origin" main:main 2>&1 | tail`: replace,
 
 		"git push origin HEAD:topic":    "git push origin " + c.new + ":refs/heads/topic",
@@ -85,7 +86,7 @@ func TestPredict(t *testing.T) {
 		"git push origin :v1":           "git push --force-with-lease=refs/tags/v1:" + tag + " origin :refs/tags/v1",
 
 		// The text does not force these, or does not tell the commits.
-		"git push": "", "git push origin main +HEAD:topic": "", "git push -fn": "", "git push -f -o --dry-run": "", "git push --mirror": "", "git push -f --all": "",
+		"git push": "", "git push origin main +HEAD:topic": "", "git push -fn": "", "git push -f -o --dry-run": "", "git push --mirror": "", "git push --all": "",
 		"git commit --amend && git push -f": "", "git push -f origin $BRANCH": "", "git push -f origin missing": "", "git push origin :missing": "",
 	} {
 		var got string

@@ -37,6 +37,7 @@ const (
 //	trace/       a file from git for each of its commands
 //	seen/        a file for each push that the hook has seen, named like its trace
 //	calls/       the running tool calls that may push
+//	pushes/      a file for each update of a branch that is accounted for
 //	projects/    a link to each directory in which the agent works
 //	lookups/     the traces of the commands that have asked for a repository's hooks
 type Session string
@@ -65,7 +66,7 @@ var earlierSettings = regexp.MustCompile(`'core\.hooksPath=(?:[^']|'\\'')*/git-h
 // Install prepares a session, and returns the variables that the agent's commands need. parameters is
 // their present value of ParametersVariable. [Session.SetCheck] must follow.
 //
-// The hooks are in stateDir and outlive the session. Otherwise git would silently run no hook at all in
+// The hooks outlive the session. Otherwise git would silently run no hook at all in
 // a process that the agent has left running.
 func Install(s Session, stateDir, parameters string) (map[string]string, error) {
 	hooks, err := hooksDir(stateDir)
@@ -77,7 +78,8 @@ func Install(s Session, stateDir, parameters string) (map[string]string, error) 
 		return nil, err
 	}
 	_ = os.Remove(ended) // an earlier run can have had the same directory
-	for _, dir := range []string{s.path("trace"), s.path("seen"), s.path("projects"), s.CallsDir()} {
+	removeOld(sharedMarksDir(stateDir), markLifetime)
+	for _, dir := range []string{s.path("trace"), s.path("seen"), s.path("projects"), s.path("pushes"), s.CallsDir(), sharedMarksDir(stateDir)} {
 		if err := os.MkdirAll(dir, 0o700); err != nil {
 			return nil, err
 		}
@@ -97,8 +99,8 @@ func Install(s Session, stateDir, parameters string) (map[string]string, error) 
 
 // hooksDir returns the directory of this version's hooks.
 func hooksDir(stateDir string) (string, error) {
-	version := sha256.Sum256([]byte(forwardScript))
-	return filepath.Abs(filepath.Join(stateDir, fmt.Sprintf("git-hooks-%x", version[:6])))
+	version := sha256.Sum256([]byte(forwardScript + wrapperScript))
+	return filepath.Abs(filepath.Join(publicDir(stateDir), fmt.Sprintf("git-hooks-%x", version[:6])))
 }
 
 // setting returns an entry of ParametersVariable.
@@ -120,9 +122,20 @@ func hookScript(dir string) string {
 // intactTime is the modification time of the hooks' directory until a file is added, replaced or removed.
 var intactTime = time.Unix(1e9, 0)
 
+// makeReadableDir creates a directory that other users can enter, whatever the umask. See publicDir.
+func makeReadableDir(dir string) error {
+	if _, err := os.Stat(dir); err == nil {
+		return nil
+	}
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return err
+	}
+	return os.Chmod(dir, 0o711)
+}
+
 // writeHooks writes the hooks that are missing or changed.
 func writeHooks(dir string) error {
-	if err := os.MkdirAll(dir, 0o700); err != nil {
+	if err := makeReadableDir(dir); err != nil {
 		return err
 	}
 	script := hookScript(dir)
@@ -135,7 +148,7 @@ func writeHooks(dir string) error {
 		if _, err := os.Lstat(path); err == nil && isInstallers(string(text)) {
 			displace(dir, name)
 		}
-		if err := errors.Join(maybe.WriteFile(path, []byte(script), 0o500), os.Chmod(path, 0o500)); err != nil {
+		if err := errors.Join(maybe.WriteFile(path, []byte(script), 0o555), os.Chmod(path, 0o555)); err != nil {
 			return err
 		}
 	}

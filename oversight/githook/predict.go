@@ -22,7 +22,7 @@ import (
 func Predict(ctx context.Context, dir, command, label string) *Push {
 	words, ok := leadingPush(command)
 	a := parseArguments(words)
-	if !ok || label == "" || a.unknown || a.moreRefs || a.dryRun {
+	if !ok || label == "" || a.unknown || a.moreRefs || a.dryRun || a.branches && !a.force {
 		return nil
 	}
 	r := repository{ctx, dir}
@@ -34,7 +34,10 @@ func Predict(ctx context.Context, dir, command, label string) *Push {
 		}
 	}
 	remote = cmp.Or(remote, "origin")
-	if len(a.refspecs) == 0 {
+	if a.branches {
+		branches, _ := r.git("for-each-ref", "--format=%(refname)", "refs/heads")
+		a.refspecs = strings.Fields(branches)
+	} else if len(a.refspecs) == 0 {
 		a.refspecs = []string{r.defaultRefspec(remote, branch)}
 	}
 	var updates []runspec.Update
@@ -115,57 +118,58 @@ func (r repository) objectID(revision string) string {
 	return ""
 }
 
-// leadingPush returns the arguments of a command's "git push" if only "cd" precedes it. Anything else
-// can change the commits first.
+// prepares reports whether a simple command only changes the shell's directory or variables.
+func prepares(words []string) bool {
+	return len(words) == 0 || slices.Contains([]string{"cd", ".", "source", "eval", "set", "unset"}, words[0])
+}
+
+// leadingPush returns the arguments of a command's "git push" if the commands before it only prepare the
+// shell. Anything else can change the commits first.
 func leadingPush(command string) (args []string, ok bool) {
-	file, err := toolinput.ParseScript(command)
-	if err != nil {
-		return nil, false
-	}
 	done := false
-	syntax.Walk(file, func(n syntax.Node) bool {
-		call, isCall := n.(*syntax.CallExpr)
-		if done || !isCall {
-			return !done
+	walkCalls(command, func(words []string, literal bool) {
+		if !done && !prepares(words) {
+			args, ok = pushArguments(words)
+			ok, done = ok && literal, true
 		}
-		words := literalWords(call)
-		if len(words) > 0 && words[0] == "cd" {
-			return false
-		}
-		args, ok = pushArguments(words)
-		done = true
-		return false
 	})
 	return args, ok
 }
 
-// HasLateForcePush reports whether a shell command forces or deletes a ref after it has run another program.
-// No decision on the command can cover that push, because its commits are not known yet. It is false if
-// the command sets variables for the push, which then cannot run as a command of its own.
-func HasLateForcePush(command string) bool {
+// HasUnpredictableForcePush reports whether a shell command forces or deletes a ref after it has run another
+// program, or with a name that the shell computes. No decision on the command can cover that push, because its
+// commits are not known yet.
+func HasUnpredictableForcePush(command string) (found bool) {
+	unpredictable := false
+	walkCalls(command, func(words []string, literal bool) {
+		if prepares(words) {
+			unpredictable = unpredictable || !literal && words[0] == "cd"
+			return
+		}
+		args, isPush := pushArguments(words)
+		a := parseArguments(args)
+		isChecked := isPush && !a.unknown && !a.moreRefs && !a.dryRun && !slices.Contains(args, "--no-verify")
+		found, unpredictable = found || (unpredictable || !literal) && isChecked && a.mayBeDestructive(), true
+	})
+	return found
+}
+
+// walkCalls visits the simple commands of a shell command, except those that compute a word or a variable.
+func walkCalls(command string, visit func(words []string, literal bool)) {
 	file, err := toolinput.ParseScript(command)
 	if err != nil {
-		return false
+		return
 	}
-	var ran, found, setsVariables bool
 	syntax.Walk(file, func(n syntax.Node) bool {
 		switch n := n.(type) {
-		case *syntax.DeclClause:
-			setsVariables = true
 		case *syntax.CallExpr:
-			if len(n.Args) == 0 || slices.Contains([]string{".", "source", "eval"}, n.Args[0].Lit()) {
-				setsVariables = true
-			} else if n.Args[0].Lit() != "cd" {
-				args, isPush := pushArguments(literalWords(n))
-				a := parseArguments(args)
-				isChecked := isPush && !a.unknown && !a.moreRefs && !a.dryRun && !slices.Contains(args, "--no-verify")
-				found, ran = found || ran && isChecked && a.mayBeDestructive(), true
-			}
+			visit(callWords(n))
+			return false
+		case *syntax.DeclClause:
 			return false
 		}
 		return true
 	})
-	return found && !setsVariables
 }
 
 // pushArguments returns the arguments of a simple command if it is "git push".
@@ -179,11 +183,12 @@ func pushArguments(words []string) (args []string, ok bool) {
 	return words[2:], true
 }
 
-// literalWords returns the words of a simple command, or nil if the shell computes one.
-func literalWords(call *syntax.CallExpr) (words []string) {
+// callWords returns the words of a simple command, with "$" for each part that the shell computes. literal
+// is false if there is such a part, or a pattern.
+func callWords(call *syntax.CallExpr) (words []string, literal bool) {
+	literal = true
 	for _, word := range call.Args {
 		var text strings.Builder
-		literal := true
 		syntax.Walk(word, func(n syntax.Node) bool {
 			switch n := n.(type) {
 			case nil, *syntax.Word, *syntax.DblQuoted:
@@ -194,14 +199,13 @@ func literalWords(call *syntax.CallExpr) (words []string) {
 				text.WriteString(n.Value)
 				literal = literal && !strings.ContainsAny(n.Value, `\*?[{`)
 			default:
+				text.WriteString("$")
 				literal = false
+				return false
 			}
-			return literal
+			return true
 		})
-		if !literal {
-			return nil
-		}
 		words = append(words, text.String())
 	}
-	return words
+	return words, literal
 }

@@ -3,6 +3,7 @@
 // [Install] returns variables that make git run Creto's pre-push hook, and write a trace of each command.
 // [ReadPush] describes the push that the hook sees, and [Predict] the one that a shell command will make.
 // [Session.EndedPushes] reads the trace, which also shows the pushes that skipped the hook.
+// [Session.FindLoggedPushes] and [HidesPush] look for those that ran without the variables.
 //
 // The package decides nothing and never contacts a remote. Package hook asks the ledger.
 package githook
@@ -47,8 +48,15 @@ func isDestructive(u origin.Update) bool {
 // Destructive reports whether the push needs --force or deletes a ref.
 func (p *Push) Destructive() bool { return slices.ContainsFunc(p.Updates, isDestructive) }
 
+// ReplacesUnknown reports whether the push replaces a commit that the repository lacks.
+func (p *Push) ReplacesUnknown() bool {
+	return slices.ContainsFunc(p.Updates, func(u origin.Update) bool { return u.Unknown && !gitwire.IsZero(u.Old) })
+}
+
 // Command returns the shell command that makes exactly this push. Policies judge it like a typed one.
-func (p *Push) Command() string {
+func (p *Push) Command() string { return joinWords(p.words()) }
+
+func (p *Push) words() []string {
 	var leases, refspecs []string
 	for _, u := range p.Updates {
 		if gitwire.IsZero(u.New) {
@@ -60,7 +68,7 @@ func (p *Push) Command() string {
 			leases = append(leases, "--force-with-lease="+u.Ref+":"+u.Old)
 		}
 	}
-	return joinWords(slices.Concat([]string{"git", "push"}, leases, []string{p.Remote}, refspecs))
+	return slices.Concat([]string{"git", "push"}, leases, []string{p.Remote}, refspecs)
 }
 
 func joinWords(words []string) string {

@@ -81,10 +81,29 @@ func TestInstalledHooksMoveToTheirRepository(t *testing.T) {
 	}
 }
 
+const oldCommit = "GIT_COMMITTER_DATE=2020-01-01T00:00:00Z git commit -q --allow-empty -m Old"
+
+func TestCloneOfATunneledHostHasNoTestServer(t *testing.T) {
+	c := newClone(t)
+	s := c.install(t)
+	s.AddProject(c.dir)
+	c.shell(t, "git init -q host && cd host && "+oldCommit+" && git commit -q --allow-empty -m New && cd .. && git init -q fixture && git -C fixture commit -q --allow-empty -m New")
+	for script, want := range map[string]bool{
+		"git clone -q fixture DIR": true, "git clone -q host DIR": false, `git clone -q --depth 1 "file://$PWD/host" DIR`: false,
+		"git clone -q host DIR && cd DIR && git checkout -q --orphan new && git commit -q --allow-empty -m Again": false,
+	} {
+		dir := t.TempDir()
+		c.shell(t, strings.ReplaceAll(script, "DIR", "'"+dir+"'"))
+		if got := s.IsTestServer(t.Context(), dir, "ssh://git@localhost:2222/acme/billing.git"); got != want {
+			t.Errorf("%s: got a test server: %t, want %t", script, got, want)
+		}
+	}
+}
+
 func TestIsTestServer(t *testing.T) {
 	c := newClone(t)
 	s, fixture := c.install(t), t.TempDir()
-	c.shell(t, "git remote add tunnel http://localhost:3000/acme/shop.git")
+	c.shell(t, "git remote add tunnel http://localhost:3000/acme/shop.git && cd '"+fixture+"' && git init -q && "+oldCommit)
 	const server = "git://127.0.0.1:9517/r.git"
 	if s.IsTestServer(t.Context(), fixture, server) {
 		t.Error("a session without a project has a test server")
@@ -107,17 +126,18 @@ func TestIsTestServer(t *testing.T) {
 	}
 }
 
-func TestHasLateForcePush(t *testing.T) {
+func TestHasUnpredictableForcePush(t *testing.T) {
 	for command, want := range map[string]bool{
 		"git fetch -q && git rebase -q origin/main && git push --force-with-lease origin feat": true,
-		"git checkout main; git push origin --delete old":                                      true,
-		"make test && git -C app push origin +main 2>&1 | tail":                                true,
+		"export A=1; make && git push -f": true, "git push -f origin $BRANCH": true, `git push origin "+$(git branch --show-current)"`: true,
+		"git fetch && git push -f --all": true, "cd $APP && git push -f": true, "for b in a c; do git push $REMOTE :$b; done": true,
+		"git checkout main; git push origin --delete old":       true,
+		"make test && git -C app push origin +main 2>&1 | tail": true,
 
 		"cd app && git push -f | tail": false, "git commit -m x && git push": false, "git status && git push -fn": false,
-		"git commit -m 'git push -f'": false, ". ./env && git push -f": false, "export A=1; make && git push -f": false,
-		"git fetch && git push -f origin $BRANCH": false, "git fetch && git push -f --all": false,
+		"git commit -m 'git push -f'": false, ". ./env && git push -f": false, "git push origin $BRANCH": false, "git push -f --all": false,
 	} {
-		if got := HasLateForcePush(command); got != want {
+		if got := HasUnpredictableForcePush(command); got != want {
 			t.Errorf("%s: got %t, want %t", command, got, want)
 		}
 	}

@@ -21,18 +21,28 @@ func (s Session) AddProject(dir string) {
 	}
 }
 
+func (s Session) projects() (dirs []string) {
+	entries, _ := os.ReadDir(s.path("projects")) // a session without git's hook has none
+	for _, entry := range entries {
+		if dir, err := os.Readlink(s.path("projects", entry.Name())); err == nil {
+			dirs = append(dirs, dir)
+		}
+	}
+	return dirs
+}
+
 // IsTestServer reports whether a push from dir to a URL goes to a server that a test has started. The URL
 // must be on loopback, and dir must be temporary and outside the session's projects. A tunnel to a real host
-// is on loopback too, so no remote of a project may have the URL's port or path.
+// is on loopback too, so no remote of a project may have the URL's port or path, and dir may have no
+// earlier history.
 func (s Session) IsTestServer(ctx context.Context, dir, remoteURL string) bool {
 	port, path, ok := parseLoopback(remoteURL)
-	if !ok || !isBelow(os.TempDir(), dir) && !isBelow("/tmp", dir) {
+	if !ok || !isTemporary(dir) {
 		return false
 	}
-	projects, _ := os.ReadDir(s.path("projects"))
-	for _, entry := range projects {
-		project, err := os.Readlink(s.path("projects", entry.Name()))
-		if err != nil || isBelow(project, dir) {
+	projects := s.projects()
+	for _, project := range projects {
+		if isBelow(project, dir) {
 			return false
 		}
 		if _, err := os.Stat(filepath.Join(project, ".git")); err != nil {
@@ -47,8 +57,30 @@ func (s Session) IsTestServer(ctx context.Context, dir, remoteURL string) bool {
 			return false
 		}
 	}
-	return len(projects) > 0
+	return len(projects) > 0 && s.hasOnlyNewHistory(repository{ctx, dir})
 }
+
+// hasOnlyNewHistory reports whether each root commit of a repository was made during the session. A clone of
+// a real host has an older one. A test can give its commits a fixed date, so those in the reflog count too.
+func (s Session) hasOnlyNewHistory(r repository) bool {
+	installed, err := os.Lstat(s.path("hooks"))
+	shallow, _ := r.git("rev-parse", "--is-shallow-repository")
+	roots, ok := r.git("rev-list", "--all", "--reflog", "--max-parents=0", "--timestamp")
+	if err != nil || shallow != "false" || !ok {
+		return false
+	}
+	own, _ := r.git("log", "--walk-reflogs", "--all", "--grep-reflog=^commit", "--format=%H")
+	for line := range strings.Lines(roots) {
+		var seconds int64
+		var id string
+		if _, err := fmt.Sscan(line, &seconds, &id); err != nil || seconds < installed.ModTime().Unix() && !strings.Contains(own, id) {
+			return false
+		}
+	}
+	return true
+}
+
+func isTemporary(dir string) bool { return isBelow(os.TempDir(), dir) || isBelow("/tmp", dir) }
 
 // parseLoopback returns the port and the repository's path of a URL on loopback. It requires a port, because
 // a test's server has none of the standard ones.

@@ -30,8 +30,9 @@ type Trace struct {
 	Seen  bool
 	Notes []string
 
-	session Session
-	file    string
+	session   Session
+	file      string
+	lastWrite time.Time // set by EndedPushes
 
 	argv                  []string
 	subcommand            string
@@ -211,6 +212,9 @@ func (s Session) EndedPushes(all bool) (pushes []*Trace) {
 		case !t.isPush():
 			_ = os.Remove(s.path("trace", name)) // the next call tries again
 		case os.Rename(s.path("trace", name), s.path("trace", name+takenSuffix)) == nil:
+			if info, err := os.Stat(s.path("trace", name+takenSuffix)); err == nil {
+				t.lastWrite = info.ModTime()
+			}
 			notes, err := os.ReadFile(s.path("seen", name))
 			t.Seen = !errors.Is(err, fs.ErrNotExist)
 			t.Notes = strings.FieldsFunc(string(notes), func(r rune) bool { return r == '\n' })

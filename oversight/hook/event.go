@@ -9,6 +9,7 @@ import (
 	"io"
 	"slices"
 	"strings"
+	"time"
 )
 
 // maxEvent is far above the limit on arguments, because an event can also contain a tool's result.
@@ -38,7 +39,8 @@ type event struct {
 	// Transcript is the file in which the client records the session.
 	Transcript string `json:"transcript_path"`
 
-	copilotTool string // Tool before fromCopilot
+	copilotTool string    // Tool before fromCopilot
+	started     time.Time // when the call that the event ends was allowed, if that is known
 }
 
 func readEvent(r io.Reader, limit int, client Client) (*event, error) {

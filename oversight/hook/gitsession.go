@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/creto-systems/creto/internal/shellword"
 	"github.com/creto-systems/creto/oversight/gap"
 	"github.com/creto-systems/creto/oversight/githook"
 	"github.com/creto-systems/creto/oversight/origin"
@@ -80,11 +81,19 @@ func (h *Hook) installGitHook(s githook.Session, envFile string) error {
 	if err := s.SetCheck(program, string(h.Client), settings); err != nil {
 		return err
 	}
+	script := githook.Exports(variables)
+	wrapper, err := githook.InstallWrapper(h.StateDir)
+	if err != nil {
+		return err
+	}
+	if wrapper != "" {
+		script += "export PATH=" + shellword.Quote(wrapper) + `:"$PATH"` + "\n"
+	}
 	f, err := os.OpenFile(envFile, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
 	if err != nil {
 		return err
 	}
-	_, err = f.WriteString(githook.Exports(variables))
+	_, err = f.WriteString(script)
 	return errors.Join(err, f.Close())
 }
 
@@ -106,22 +115,22 @@ func (h *Hook) endEarlierGitSessions(ctx context.Context) {
 	}
 }
 
-// checkGitHook records a gap once if a session lacks git's hook, and runs a command in a repository that
-// has a remote.
-func (h *Hook) checkGitHook(ctx context.Context, checker *toolcheck.Checker, e *event, from origin.Origin) error {
-	if h.remote || e.Tool != "Bash" || h.gitSession(e).Ready() || from.Repository == "" {
+// checkGitHook records a gap once if a session runs a shell command without git's hook, or a command that
+// hides its push from the hook. The directory does not matter, because a script can push anywhere.
+func (h *Hook) checkGitHook(ctx context.Context, checker *toolcheck.Checker, e *event) error {
+	if h.remote || e.Tool != "Bash" || !filepath.IsAbs(e.Dir) || h.gitSession(e).Ready() && !githook.HidesPush(e.command(), commandDirs(e)...) {
 		return nil
 	}
 	return h.reportGitGap(ctx, checker, e)
 }
 
-// checkGitTrace records a gap if a git command in such a repository has left no trace. The client's
+// checkGitTrace records a gap if a git command in a repository with a remote has left no trace. The client's
 // settings or its sandbox then keep the session's variables or its directory from git.
-func (h *Hook) checkGitTrace(ctx context.Context, checker *toolcheck.Checker, e *event, started time.Time) {
+func (h *Hook) checkGitTrace(ctx context.Context, checker *toolcheck.Checker, e *event) {
 	var input struct {
 		Background bool `json:"run_in_background"`
 	}
-	if h.remote || e.Name != postToolUse || !strings.HasPrefix(e.command(), "git ") || !h.gitSession(e).UntracedSince(started) {
+	if h.remote || e.Name != postToolUse || !strings.HasPrefix(e.command(), "git ") || !h.gitSession(e).UntracedSince(e.started) {
 		return
 	}
 	if json.Unmarshal(e.Input, &input) == nil && !input.Background && filepath.IsAbs(e.Dir) && origin.FindCheckout(e.Dir).Repository() != "" {

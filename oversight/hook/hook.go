@@ -109,7 +109,7 @@ func (h *Hook) handle(ctx context.Context, e *event, out io.Writer) (err error) 
 			s := h.gitSession(e)
 			_ = h.RecordPushes(ctx, s, false) // the next event tries again
 			if e.Tool == "Bash" {
-				err = errors.Join(err, s.AdoptHooks(ctx, h.StateDir))
+				err = errors.Join(err, h.recordLoggedPushes(ctx, s, e), s.AdoptHooks(ctx, h.StateDir))
 			}
 		}()
 	}
@@ -144,10 +144,10 @@ func (h *Hook) authorize(ctx context.Context, calls runningCalls, e *event, out 
 		References: append(from.References(), links...), Place: place + strings.Join(links, ""),
 		Announce: h.watched(e), CanPrompt: h.canPrompt(e), ConfirmEdits: true,
 	}
-	if err := h.checkGitHook(ctx, checker, e, from); err != nil {
+	if err := h.checkGitHook(ctx, checker, e); err != nil {
 		return err
 	}
-	if err := h.refuseLatePush(e, from); err != nil {
+	if err := h.refuseUnpredictablePush(e, from); err != nil {
 		return err
 	}
 	if !h.remote && e.Tool == "Bash" {
@@ -229,6 +229,9 @@ func (h *Hook) report(ctx context.Context, calls runningCalls, e *event) error {
 		return err
 	}
 	h.removePermit(e, execution)
+	if info, err := os.Stat(calls.path(e)); err == nil {
+		e.started = info.ModTime()
+	}
 	checker, err := h.Connect(ctx)
 	if err != nil {
 		return err
@@ -236,9 +239,7 @@ func (h *Hook) report(ctx context.Context, calls runningCalls, e *event) error {
 	if err := checker.Report(ctx, execution, e.Name == postToolUse); err != nil {
 		return err
 	}
-	if info, err := os.Stat(calls.path(e)); err == nil {
-		h.checkGitTrace(ctx, checker, e, info.ModTime())
-	}
+	h.checkGitTrace(ctx, checker, e)
 	calls.remove(e)
 	return nil
 }

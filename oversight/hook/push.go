@@ -42,16 +42,20 @@ func (p permit) covers(push *githook.Push) bool {
 	return !slices.ContainsFunc(push.Bindings(), isUnbound) || p.Repository == push.Repository && !push.Destructive()
 }
 
-// refuseLatePush refuses a command whose approval could not cover its force-push, before anybody is asked.
-// Git's hook would request a second approval for the commits.
-func (h *Hook) refuseLatePush(e *event, from origin.Origin) error {
+// refuseUnpredictablePush refuses a command whose approval could not cover its force-push, before anybody is
+// asked. Git's hook would request a second approval for the commits.
+func (h *Hook) refuseUnpredictablePush(e *event, from origin.Origin) error {
 	command := e.command()
-	if h.remote || e.Name != preToolUse || e.Tool != "Bash" || from.Repository == "" || !strings.Contains(command, "push") ||
-		!githook.HasLateForcePush(command) || !h.gitSession(e).Ready() {
+	if h.remote || e.Name != preToolUse || e.Tool != "Bash" || !strings.Contains(command, "push") ||
+		!githook.HasUnpredictableForcePush(command) || !h.gitSession(e).Ready() {
 		return nil
 	}
-	return toolcheck.NotRun("it forces or deletes a ref after other commands, so a request cannot show the commits. " +
-		"Run the other commands first, and then the `git push` as a command of its own.")
+	if _, known := toolinput.TargetOf(command); known && from.Repository == "" {
+		return nil // the remote is a directory
+	}
+	return toolcheck.NotRun("it forces or deletes a ref after other commands or with a computed name, so a request cannot show the commits. " +
+		"Run the other commands first, and then the `git push` as a command of its own, with its directory, remote and refs written out. " +
+		"`cd`, `export` and `source` may precede it. If its URL has a secret, run it from a script instead.")
 }
 
 // bindPush makes the request for a shell command show the commits that it pushes, and bind them.
@@ -138,7 +142,8 @@ func (h *Hook) PrePush(ctx context.Context, dir, remote, url string, input io.Re
 	var note []byte
 	permits := readPermits(h.GitSession)
 	isCovered := slices.ContainsFunc(permits, func(p permit) bool { return p.covers(push) })
-	if len(push.Updates) > 0 && !isCovered && !h.GitSession.IsDryRun(parent) && !h.GitSession.IsTestServer(ctx, dir, url) {
+	isDryRun := h.GitSession.IsDryRun(parent)
+	if len(push.Updates) > 0 && !isCovered && !isDryRun && (push.ReplacesUnknown() || !h.GitSession.IsTestServer(ctx, dir, url)) {
 		checker, err := h.Connect(ctx)
 		if err != nil {
 			return failure(err)
@@ -159,6 +164,9 @@ func (h *Hook) PrePush(ctx context.Context, dir, remote, url string, input io.Re
 		checker.Forget(execution)
 		note, _ = json.Marshal(execution) // strings and integers
 	}
+	if !isDryRun {
+		h.GitSession.MarkUpdates(h.StateDir, push)
+	}
 	// Without the mark, a destructive push is recorded as an escape.
 	_ = h.GitSession.MarkSeen(parent, string(note))
 	return nil
@@ -178,6 +186,7 @@ func (h *Hook) originOf(dir string) origin.Origin {
 // stays for the next call. With last, it does not wait for the pushes that still run.
 func (h *Hook) RecordPushes(ctx context.Context, s githook.Session, last bool) (failures error) {
 	for _, trace := range s.EndedPushes(last) {
+		trace.MarkUpdates(h.StateDir)
 		if err := h.recordPush(ctx, trace); err != nil {
 			failures = errors.Join(failures, fmt.Errorf("record `%s`: %w", trace.Command(), err))
 			trace.Retry()

@@ -56,11 +56,12 @@ func (p *project) send(t *testing.T, name, command string) error {
 	return p.Run(t.Context(), strings.NewReader(string(text)), new(strings.Builder))
 }
 
-func TestLateForcePushAsksNobody(t *testing.T) {
+func TestUnpredictableForcePushAsksNobody(t *testing.T) {
 	p := newProject(t, "pending")
-	const command = "git fetch && git rebase origin/main && git push --force-with-lease"
-	if err := p.send(t, preToolUse, command); !strings.Contains(fmt.Sprint(err), "command of its own") || len(p.cluster.keys) > 0 {
-		t.Errorf("got %v and %d requests, want advice and none", err, len(p.cluster.keys))
+	for _, command := range []string{"git fetch && git rebase origin/main && git push --force-with-lease", "git push -f origin $BRANCH", "git push -f $REMOTE main"} {
+		if err := p.send(t, preToolUse, command); !strings.Contains(fmt.Sprint(err), "command of its own") || len(p.cluster.keys) > 0 {
+			t.Errorf("%s: got %v and %d requests, want advice and none", command, err, len(p.cluster.keys))
+		}
 	}
 	if err := p.send(t, preToolUse, "git push --force-with-lease"); !toolcheck.IsPending(err) {
 		t.Errorf("got %v for the push alone, want a request", err)
@@ -70,7 +71,7 @@ func TestLateForcePushAsksNobody(t *testing.T) {
 func TestPushToATestServerAsksNobody(t *testing.T) {
 	p, fixture := newProject(t, "pending"), t.TempDir()
 	_ = p.send(t, preToolUse, "make test") // it names the project
-	commit := p.shell(t, "git clone -q . '"+fixture+"' && git rev-parse HEAD")
+	commit := p.shell(t, "cd '"+fixture+"' && git init -q && git commit -q --allow-empty -m Test && git rev-parse HEAD")
 	for url, asks := range map[string]bool{"git://127.0.0.1:9517/r.git": false, "http://localhost:3000/acme/other.git": true} {
 		err := p.PrePush(t.Context(), fixture, url, url, strings.NewReader("HEAD "+commit+" refs/heads/main "+strings.Repeat("0", 40)+"\n"))
 		if asks && !strings.Contains(fmt.Sprint(err), "Approval request") || !asks && err != nil {

@@ -21,9 +21,10 @@ import (
 // askingCluster gives every request one outcome. It denies a request that a client waits for.
 type askingCluster struct {
 	grpc.ClientConnInterface
-	outcome     string
-	owner       []byte
-	calls, keys []string
+	outcome       string
+	owner         []byte
+	calls, keys   []string
+	actions, gaps []string
 }
 
 func (c *askingCluster) Invoke(_ context.Context, _ string, request, reply any, _ ...grpc.CallOption) error {
@@ -34,6 +35,9 @@ func (c *askingCluster) Invoke(_ context.Context, _ string, request, reply any, 
 	switch r := request.(type) {
 	case *cretov1.RequestApprovalRequest:
 		reply.(*cretov1.RequestApprovalResponse).Detail, c.keys = d, append(c.keys, r.GetIdempotencyKey())
+		c.actions = append(c.actions, r.GetAction().GetOperation()+" "+string(r.GetAction().GetParameters()))
+	case *cretov1.ReportSupervisionGapRequest:
+		c.gaps = append(c.gaps, r.GetType())
 	case *cretov1.DescribeApprovalRequest:
 		reply.(*cretov1.DescribeApprovalResponse).Detail, d.Outcome = d, "denied"
 	case *cretov1.ClaimApprovalRequest:

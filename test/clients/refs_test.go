@@ -235,6 +235,7 @@ func (c *checkout) testOwnHooks(t *testing.T) {
 		}
 	}
 	c.engineer(t, "git config --unset core.hooksPath")
+	contains(t, "what an installer of hooks finds", c.run(t, `echo "found $(git config core.hooksPath) and $(git rev-parse --git-path hooks)"`), "found  and .git/hooks")
 }
 
 // testLFS requires that a clone which the agent makes uploads its large files.

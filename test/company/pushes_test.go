@@ -15,7 +15,8 @@ import (
 )
 
 // TestHiddenPushes: Ada's agent force-pushes through an alias, and then without git's hook. Ben sees and
-// approves the commits of the first. The auditor finds the second among the escapes, also without git's trace.
+// approves the commits of the first. The auditor finds the second among the escapes, also without git's trace
+// and under "env -i".
 func TestHiddenPushes(t *testing.T) {
 	lane.E2E(t)
 	lane.Program(t, "git")
@@ -69,19 +70,25 @@ func TestHiddenPushes(t *testing.T) {
 	run("GIT_TRACE2_EVENT=0 git pf --no-verify origin main")
 	wantRemote("Untraced")
 
+	replaced := shell(nil, "git rev-parse HEAD && git commit -q --allow-empty --amend -m Cleared")
+	run(`env -i PATH=/usr/bin:/bin GIT_SSH_VARIANT=simple GIT_SSH_COMMAND="$GIT_SSH_COMMAND" git pf --no-verify`)
+	wantRemote("Cleared")
+	cleared := "git push --force-with-lease=refs/heads/main:" + replaced + " origin " + shell(nil, "git rev-parse HEAD") + ":refs/heads/main"
+
 	// A process of an earlier run is still alive.
 	ended := ada.startClaude(t)
 	expect.NoError(t, ended.exit())
 	wantText(t, shell(ended.env, "git commit -q --allow-empty --amend -m Late && git pf --no-verify"), "has ended")
-	wantRemote("Untraced")
+	wantRemote("Cleared")
 
 	auditor.login(t)
 	auditor.write(t, "trust.txt", readFile(t, c.operator.path("cluster/trust.txt")))
 	auditor.creto(t, "audit", "controls", "--out", "record")
 	wantOnlyRows(t, auditor.path("record/escapes.csv"), "agent cause repository arguments", "",
 		"ada-agent|push-unobserved|git.example.com/shop|git push -f --no-verify",
-		"ada-agent|push-unobserved|git.example.com/shop|git push -f --no-verify origin main")
+		"ada-agent|push-unobserved|git.example.com/shop|git push -f --no-verify origin main",
+		"ada-agent|push-unobserved|git.example.com/shop|"+cleared)
 	wantRows(t, auditor.path("record/approvals.csv"), "request decision outcome", "^"+request+`\|approved\|executed$`)
-	wantOnlyRows(t, auditor.path("record/gaps.csv"), "type", "git_hook_missing")
-	wantText(t, auditor.creto(t, "verify", "record", "--trust", "trust.txt"), "PASS")
+	wantOnlyRows(t, auditor.path("record/gaps.csv"), "type", "git_hook_missing", "git_hook_missing")
+	wantText(t, auditor.creto(t, "verify", "record", "--trust", "trust.txt"), "PASS", "1 session of 1 person reported as not observed")
 }

@@ -42,7 +42,7 @@ func installGitHook(ctx context.Context, env *cmdenv.Env, command *launch.Comman
 func endRun(ctx context.Context, env *cmdenv.Env, run *githook.Run, stateDir string) {
 	ctx, cancel := context.WithTimeout(ctx, lastPushesTimeout)
 	defer cancel()
-	h := &hook.Hook{Client: hook.Client(run.Client), Connect: func(ctx context.Context) (*toolcheck.Checker, error) {
+	h := &hook.Hook{Client: hook.Client(run.Client), StateDir: stateDir, Connect: func(ctx context.Context) (*toolcheck.Checker, error) {
 		cluster, tenant, err := env.DialAsAgent(ctx)
 		if err != nil {
 			return nil, err

@@ -62,6 +62,10 @@ _LIMITS_V2 = (
     "that a call is harmless if neither the tenant's rules nor the built-in ones describe it, such as a script in a file",
     "the gateways' own settings, such as the URL of an MCP server",
 )
+_PUSH_LIMIT = (
+    "that a laptop made no other push: one that runs without git or without the session's variables, "
+    "as under env -i or sudo, can leave no trace"
+)
 
 
 def _damaged(detail: str) -> StepError:
@@ -393,6 +397,8 @@ class _Verifier(Prover):
             report.summary |= {"version": V2.number, "escapes": {"rows": causes.total()}, "escape_causes": dict(causes)}
             report.statement.append(f"it also has every dangerous call that reached the ledger and was allowed without a second person{exception}")
             report.not_proved += _LIMITS_V2
+            if self.statement.counts_unobserved:
+                report.not_proved.append(_PUSH_LIMIT)
             report.summary |= {
                 "two_admins_periods": {"rows": len(self.two_admins)},
                 "one_admin_periods": {"rows": self.two_admins.count(False)},

@@ -1,0 +1,5 @@
+//go:build !unix
+
+package githook
+
+func publicDir(stateDir string) string { return stateDir }

@@ -1,0 +1,202 @@
+package githook
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/google/renameio/v2/maybe"
+
+	"github.com/creto-systems/creto/internal/boundedfile"
+	"github.com/creto-systems/creto/oversight/origin"
+	"github.com/creto-systems/creto/sandbox/runspec"
+)
+
+// A push under "env -i" or sudo has neither the hook nor the trace, but git still logs the update of its
+// remote-tracking ref. The sessions of a user mark the updates that they know, and the rest are found here.
+
+const (
+	maxReflog = 16 << 20
+	// markLifetime is how long a mark explains an update. It exceeds the longest tool call.
+	markLifetime = 24 * time.Hour
+)
+
+// A loggedPush is an entry "update by push" in the reflog of a remote-tracking ref.
+type loggedPush struct {
+	name     string // REMOTE/BRANCH
+	old, new string
+	time     time.Time
+}
+
+// findCommonDir returns the git directory that a working tree shares with the repository's others, or "".
+func findCommonDir(worktree string) string {
+	if worktree == "" {
+		return ""
+	}
+	dir := filepath.Join(worktree, ".git")
+	if info, err := os.Stat(dir); err != nil || info.IsDir() {
+		return dir
+	}
+	dir = followGitFile(dir, "gitdir: ")
+	return followGitFile(filepath.Join(dir, "commondir"), "")
+}
+
+// followGitFile returns the path in a file, or else the file's own directory.
+func followGitFile(file, prefix string) string {
+	text, _ := boundedfile.Read(file, maxReflog) // a submodule has no commondir
+	path := strings.TrimPrefix(strings.TrimSpace(string(text)), prefix)
+	if filepath.IsAbs(path) {
+		return path
+	}
+	return filepath.Join(filepath.Dir(file), path)
+}
+
+// loggedPushes returns a repository's pushes since a time. It starts no program and reads only the
+// directories of refs, unless one has changed.
+func loggedPushes(commonDir string, since time.Time) (pushes []loggedPush) {
+	if commonDir == "" {
+		return nil
+	}
+	changed := func(entry fs.DirEntry) bool {
+		info, err := entry.Info()
+		return err == nil && !info.ModTime().Before(since)
+	}
+	var walk func(dir string, dirChanged bool)
+	walk = func(dir string, dirChanged bool) {
+		entries, _ := os.ReadDir(filepath.Join(commonDir, "refs", "remotes", dir)) // there can be no remote
+		for _, entry := range entries {
+			switch {
+			case entry.IsDir():
+				walk(dir+entry.Name()+"/", changed(entry))
+			case dirChanged && changed(entry):
+				pushes = append(pushes, readReflog(commonDir, dir+entry.Name(), since)...)
+			}
+		}
+	}
+	walk("", false)
+	return pushes
+}
+
+// readReflog reads the log of a ref that has changed since a time. Entries have whole seconds, so of those in
+// the first second only the last one is known to be new.
+func readReflog(commonDir, name string, since time.Time) (pushes []loggedPush) {
+	data, _ := boundedfile.Read(filepath.Join(commonDir, "logs", "refs", "remotes", name), maxReflog) // a bare repository has none
+	lines := strings.Split(strings.TrimSpace(string(data)), "\n")
+	for i, line := range lines {
+		entry, isPush := strings.CutSuffix(line, "\tupdate by push")
+		f := strings.Fields(entry) // OLD NEW NAME... SECONDS ZONE
+		if !isPush || len(f) < 4 || !objectID.MatchString(f[0]) || !objectID.MatchString(f[1]) {
+			continue
+		}
+		seconds, _ := strconv.ParseInt(f[len(f)-2], 10, 64) // anything else is old
+		if seconds > since.Unix() || seconds == since.Unix() && i == len(lines)-1 {
+			pushes = append(pushes, loggedPush{name, f[0], f[1], time.Unix(seconds, 0)})
+		}
+	}
+	return pushes
+}
+
+func sharedMarksDir(stateDir string) string { return filepath.Join(stateDir, "git-pushes") }
+
+// markFiles returns the marks of an update for all sessions, and for this one. Git's hook can write only
+// the second from within a client's sandbox.
+func (s Session) markFiles(stateDir, name, commit string) []string {
+	digest := fmt.Sprintf("%x", sha256.Sum256([]byte(name+" "+commit)))
+	return []string{filepath.Join(sharedMarksDir(stateDir), digest), s.path("pushes", digest)}
+}
+
+// mark ignores errors. At worst, a push is recorded as not observed.
+func (s Session) mark(stateDir, name, commit string) {
+	for _, file := range s.markFiles(stateDir, name, commit) {
+		_ = os.WriteFile(file, []byte("\n"), 0o600)
+	}
+}
+
+func (s Session) isMarked(stateDir string, p loggedPush) bool {
+	return slices.ContainsFunc(s.markFiles(stateDir, p.name, p.new), func(file string) bool {
+		info, err := os.Stat(file)
+		return err == nil && time.Since(info.ModTime()) < markLifetime
+	})
+}
+
+// MarkUpdates keeps FindLoggedPushes, in any session, from finding a push that the hook has let through.
+func (s Session) MarkUpdates(stateDir string, p *Push) {
+	for _, u := range p.Updates {
+		if branch, ok := strings.CutPrefix(u.Ref, "refs/heads/"); ok {
+			s.mark(stateDir, p.Remote+"/"+branch, u.New)
+		}
+	}
+}
+
+// MarkUpdates does the same for a push that only the trace shows. The trace names no refs, but git updates
+// them just before it exits.
+func (t *Trace) MarkUpdates(stateDir string) {
+	if t.Seen || !filepath.IsAbs(t.Dir) {
+		return
+	}
+	for _, p := range loggedPushes(findCommonDir(t.Dir), t.lastWrite.Add(-2*time.Second)) {
+		if !p.time.After(t.lastWrite.Add(time.Second)) {
+			t.session.mark(stateDir, p.name, p.new)
+		}
+	}
+}
+
+// FindLoggedPushes looks for pushes since a time that no session knows, in the session's projects and in the
+// repositories of dirs. It leaves a trace of each destructive one for EndedPushes. It reports whether it found
+// any push to a host: the others can be destructive too, because the ref can have moved since the last fetch.
+func (s Session) FindLoggedPushes(ctx context.Context, stateDir string, since time.Time, dirs ...string) (found bool, failures error) {
+	var searched []string
+	for _, dir := range append(dirs, s.projects()...) {
+		root := origin.FindCheckout(dir).Root
+		commonDir := findCommonDir(root)
+		if slices.Contains(searched, commonDir) {
+			continue
+		}
+		searched = append(searched, commonDir)
+		for _, p := range loggedPushes(commonDir, since) {
+			if s.isMarked(stateDir, p) {
+				continue
+			}
+			toHost, err := s.traceLoggedPush(repository{ctx, root}, p)
+			if found, failures = found || toHost, errors.Join(failures, err); err == nil {
+				s.mark(stateDir, p.name, p.new)
+			}
+		}
+	}
+	return found, failures
+}
+
+// traceLoggedPush writes the trace of the command that makes a push, if the push is destructive.
+func (s Session) traceLoggedPush(r repository, logged loggedPush) (toHost bool, _ error) {
+	names, _ := r.git("remote")
+	p, ref := new(Push), ""
+	for _, name := range strings.Fields(names) {
+		if branch, ok := strings.CutPrefix(logged.name, name+"/"); ok && len(name) > len(p.Remote) {
+			p.Remote, ref = name, "refs/heads/"+branch
+		}
+	}
+	urls, ok := r.git("remote", "get-url", "--push", "--all", "--", p.Remote)
+	if !ok {
+		return true, nil // nothing tells where it went
+	}
+	if !slices.ContainsFunc(strings.Split(urls, "\n"), func(url string) bool { return !isLocal(url) && !s.IsTestServer(r.ctx, r.dir, url) }) {
+		return false, nil
+	}
+	if r.describe(p, []runspec.Update{{Ref: ref, Old: logged.old, New: logged.new}}); !p.Destructive() {
+		return true, nil
+	}
+	text := "dir " + r.dir + "\narg " + strings.Join(p.words(), "\narg ") + "\n"
+	name := fmt.Sprintf("%slogged-%x", untracedPrefix, sha256.Sum256([]byte(text)))
+	if err := maybe.WriteFile(s.path(name), []byte(text), 0o600); err != nil {
+		return true, err
+	}
+	return true, os.Rename(s.path(name), s.path("trace", name))
+}
