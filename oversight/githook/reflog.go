@@ -1,6 +1,7 @@
 package githook
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -108,30 +109,34 @@ func sharedMarksDir(stateDir string) string { return filepath.Join(stateDir, "gi
 
 // markFiles returns the marks of an update for all sessions, and for this one. Git's hook can write only
 // the second from within a client's sandbox.
-func (s Session) markFiles(stateDir, name, commit string) []string {
-	digest := fmt.Sprintf("%x", sha256.Sum256([]byte(name+" "+commit)))
+func (s Session) markFiles(stateDir string, p loggedPush) []string {
+	digest := fmt.Sprintf("%x", sha256.Sum256([]byte(p.name+" "+p.old+" "+p.new)))
 	return []string{filepath.Join(sharedMarksDir(stateDir), digest), s.path("pushes", digest)}
 }
 
 // mark ignores errors. At worst, a push is recorded as not observed.
-func (s Session) mark(stateDir, name, commit string) {
-	for _, file := range s.markFiles(stateDir, name, commit) {
+func (s Session) mark(stateDir string, p loggedPush) {
+	for _, file := range s.markFiles(stateDir, p) {
 		_ = os.WriteFile(file, []byte("\n"), 0o600)
 	}
 }
 
 func (s Session) isMarked(stateDir string, p loggedPush) bool {
-	return slices.ContainsFunc(s.markFiles(stateDir, p.name, p.new), func(file string) bool {
+	return slices.ContainsFunc(s.markFiles(stateDir, p), func(file string) bool {
 		info, err := os.Stat(file)
 		return err == nil && time.Since(info.ModTime()) < markLifetime
 	})
 }
 
-// MarkUpdates keeps FindLoggedPushes, in any session, from finding a push that the hook has let through.
-func (s Session) MarkUpdates(stateDir string, p *Push) {
+// MarkUpdates keeps FindLoggedPushes, in any session, from finding a push that the hook has let through
+// in dir. The reflog will have the old commit of the last fetch, which can also be one that runs meanwhile.
+func (s Session) MarkUpdates(ctx context.Context, stateDir, dir string, p *Push) {
 	for _, u := range p.Updates {
 		if branch, ok := strings.CutPrefix(u.Ref, "refs/heads/"); ok {
-			s.mark(stateDir, p.Remote+"/"+branch, u.New)
+			name := p.Remote + "/" + branch
+			fetched := cmp.Or(repository{ctx, dir}.objectID("refs/remotes/"+name), strings.Repeat("0", len(u.New)))
+			s.mark(stateDir, loggedPush{name: name, old: fetched, new: u.New})
+			s.mark(stateDir, loggedPush{name: name, old: u.Old, new: u.New})
 		}
 	}
 }
@@ -139,12 +144,12 @@ func (s Session) MarkUpdates(stateDir string, p *Push) {
 // MarkUpdates does the same for a push that only the trace shows. The trace names no refs, but git updates
 // them just before it exits.
 func (t *Trace) MarkUpdates(stateDir string) {
-	if t.Seen || !filepath.IsAbs(t.Dir) {
+	if t.Seen || t.localHost && !t.remoteHost || !filepath.IsAbs(t.Dir) {
 		return
 	}
 	for _, p := range loggedPushes(findCommonDir(t.Dir), t.lastWrite.Add(-2*time.Second)) {
-		if !p.time.After(t.lastWrite.Add(time.Second)) {
-			t.session.mark(stateDir, p.name, p.new)
+		if !p.time.After(t.lastWrite.Add(time.Second)) && strings.HasPrefix(p.name, t.Remote()) {
+			t.session.mark(stateDir, p)
 		}
 	}
 }
@@ -167,7 +172,7 @@ func (s Session) FindLoggedPushes(ctx context.Context, stateDir string, since ti
 			}
 			toHost, err := s.traceLoggedPush(repository{ctx, root}, p)
 			if found, failures = found || toHost, errors.Join(failures, err); err == nil {
-				s.mark(stateDir, p.name, p.new)
+				s.mark(stateDir, p)
 			}
 		}
 	}

@@ -50,6 +50,7 @@ func TestPushWithoutTheSessionsVariables(t *testing.T) {
 	}{
 		{cleared + "push -qf --no-verify", "git push --force-with-lease=refs/heads/main:OLD origin NEW:refs/heads/main", true},
 		{cleared + "push -q origin +HEAD:team/topic", "origin NEW:refs/heads/team/topic", true},
+		{"git push -q local HEAD:backup; " + cleared + "push -qf", "origin NEW:refs/heads/main", true},
 		{cleared + "push -q origin HEAD:new", "", true},
 		{"env -i PATH=/usr/bin:/bin git push -q origin :team/topic", "", true},
 		{cleared + "push -qf local main", "", false},

@@ -165,7 +165,7 @@ func (h *Hook) PrePush(ctx context.Context, dir, remote, url string, input io.Re
 		note, _ = json.Marshal(execution) // strings and integers
 	}
 	if !isDryRun {
-		h.GitSession.MarkUpdates(h.StateDir, push)
+		h.GitSession.MarkUpdates(ctx, h.StateDir, dir, push)
 	}
 	// Without the mark, a destructive push is recorded as an escape.
 	_ = h.GitSession.MarkSeen(parent, string(note))
