@@ -19,7 +19,7 @@ func newDivergedProject(t *testing.T) (p *project, from, to string) {
 	p = newProject(t, "approved")
 	ids := strings.Fields(p.shell(t, `git init -q --bare shop.git && git remote set-url origin git.example.com:shop.git && git remote add local ./shop.git
 		git config ssh.variant simple && git config core.sshCommand "sh -c 'unset GIT_CONFIG_PARAMETERS; eval \"\$2\"' ssh"
-		git push -qu --no-verify origin main main:team/topic && git fetch -q local && git rev-parse HEAD
+		git push -qu --no-verify origin main && git push -q --no-verify origin main:team/topic && git fetch -q local && git rev-parse HEAD
 		git commit -q --allow-empty --amend -m Second && git rev-parse HEAD`))
 	for _, trace := range p.GitSession.EndedPushes(true) {
 		trace.Done()
