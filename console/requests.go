@@ -122,7 +122,14 @@ func (c requestPages) reject(r *request) error {
 	if err != nil {
 		return errNotFound
 	}
-	if err := c.cfg.Approvals.CloseChange(r.Context(), r.Tenant, &changerequest.CloseBody{Request: id, State: changerequest.Rejected, By: r.Human}); err != nil {
+	var rejection *changerequest.CloseBody
+	if err := c.cfg.Approvals.Current(r.Context(), r.Tenant, func(state *approvalapi.State) error {
+		rejection = changereview.Rejection(state, id, r.Human)
+		return nil
+	}); err != nil {
+		return err
+	}
+	if err := c.cfg.Approvals.CloseChange(r.Context(), r.Tenant, rejection); err != nil {
 		return err
 	}
 	return c.done(r, r.Path("/requests"), "The request was rejected. Nothing was changed.")

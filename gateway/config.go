@@ -46,6 +46,8 @@ type Config struct {
 	EarlyKeepAlives bool   `yaml:"early_keep_alives"`
 
 	Node *Node `yaml:"-"` // nil for a separate gateway
+	// RecordsProviders makes the gateway record its deployments in the ledger before it serves them.
+	RecordsProviders bool `yaml:"-"`
 }
 
 // TLSConfig has the listener's certificate.

@@ -46,6 +46,7 @@ type Gateway struct {
 	spares      *spares.Keeper // nil with admission: commit
 	unresolved  unresolvedCache
 	relayed     relayedCalls
+	providers   *providerRecord
 	failures    outage.FailureLog
 	reserving   turn // see attempt.TakeTurn
 	idKey       []byte
@@ -97,11 +98,20 @@ func Start(ctx context.Context, c *Config, log *slog.Logger) (_ *Gateway, err er
 	if err := g.dial(ctx); err != nil {
 		return nil, err
 	}
+	if err := g.relayed.open(c.DataDir, g.idKey, log); err != nil {
+		return nil, err
+	}
 	if err := retry(ctx, func() error { return g.load(ctx) }); err != nil {
 		return nil, err
 	}
 	g.telemetry.Gauge("creto_inference_pending_settlements", "Settlements that the ledger has not confirmed.", func() float64 { return float64(g.accounting.Unsettled()) })
 	g.background.Go(func() { g.accounting.Run(running) })
+	if c.RecordsProviders {
+		g.providers = &providerRecord{client: g.client, accounting: g.accounting, tenant: g.tenant, log: log}
+	}
+	if err := g.providers.recordAtStart(ctx, c); err != nil {
+		return nil, err
+	}
 	if c.Admission == AdmissionAhead {
 		g.spares = spares.New(g.accounting, g.telemetry.Spare)
 	}

@@ -263,6 +263,9 @@ func (g *Gateway) monitor(ctx context.Context) {
 	}
 	every(healthInterval, g.checkCloudCredentials)
 	every(healthInterval, g.checkHealth)
+	if g.providers != nil {
+		every(recordInterval, g.providers.recordAfterUpgrade)
+	}
 	if g.spares != nil {
 		every(spares.CheckInterval, g.checkSpares)
 	}

@@ -20,7 +20,7 @@ const (
 	resultWait = 30 * time.Second
 	// queuedResultWait applies if a call has to wait for one that no hook sees, such as an MCP approval.
 	queuedResultWait = 15 * time.Minute
-	// minResultWait applies when the gateway stops.
+	// minResultWait applies when the gateway stops. The next start reports the newer calls.
 	minResultWait = 5 * time.Second
 
 	sweepInterval = 5 * time.Second
@@ -38,6 +38,7 @@ type relayedResponse struct {
 	relayed time.Time
 	wait    time.Duration
 	size    int
+	file    string // in relayedFiles; empty if it is not saved
 }
 
 type relayedKey struct {
@@ -47,6 +48,8 @@ type relayedKey struct {
 
 // relayedCalls is safe for concurrent use. Its zero value is empty.
 type relayedCalls struct {
+	files *relayedFiles // nil before open
+
 	mu        sync.Mutex
 	byCall    map[relayedKey]*relayedResponse
 	responses map[*relayedResponse]bool
@@ -73,6 +76,8 @@ func (c *relayedCalls) add(r *relayedResponse) bool {
 
 // forget removes a call whose result has been checked.
 func (c *relayedCalls) forget(agent nhi.ID, id string) {
+	var finished *relayedResponse
+	defer func() { finished.removeFile() }() // without the lock
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	key := relayedKey{agent, id}
@@ -83,6 +88,20 @@ func (c *relayedCalls) forget(agent nhi.ID, id string) {
 	delete(c.byCall, key)
 	if r.calls = slices.DeleteFunc(r.calls, func(call wire.ToolCall) bool { return call.ID == id }); len(r.calls) == 0 {
 		c.removeLocked(r)
+		finished = r
+	}
+}
+
+// complete replaces the calls that lack arguments with their relayed copies. A request need not
+// repeat a call with its result.
+func (c *relayedCalls) complete(agent nhi.ID, calls []wire.ToolCall) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for i, call := range calls {
+		text, readable := call.Arguments()
+		if r := c.byCall[relayedKey{agent, call.ID}]; r != nil && readable && len(text) == 0 {
+			calls[i] = r.calls[slices.IndexFunc(r.calls, func(kept wire.ToolCall) bool { return kept.ID == call.ID })]
+		}
 	}
 }
 
@@ -128,7 +147,16 @@ func (a *attempt) watchToolCalls(result wire.Result) {
 			r.wait = queuedResultWait
 		}
 	}
-	if len(r.calls) > 0 && r.proposedBy != 0 && !a.g.relayed.add(r) {
+	if len(r.calls) == 0 || r.proposedBy == 0 {
+		return
+	}
+	if files := a.g.relayed.files; files != nil {
+		if err := files.save(r); err != nil {
+			a.g.log.Warn("cannot save tool calls, so a crash would leave them unchecked", "agent", r.agent, "call", a.callID, "err", err)
+		}
+	}
+	if !a.g.relayed.add(r) {
+		r.removeFile()
 		a.g.log.Warn("too many tool calls wait for their results, so these are checked only if a result comes", "agent", r.agent, "call", a.callID)
 	}
 }
@@ -153,6 +181,9 @@ func (c *relayedCalls) reportDue(ctx context.Context, report reportFunc, log *sl
 			_, err = report(attempt, r.uncheckedReport, r.calls)
 			outage = err != nil && (creto.Unavailable(err) || attempt.Err() != nil)
 			cancel()
+		}
+		if !outage {
+			r.removeFile()
 		}
 		if outage && !c.add(r) || !outage && err != nil {
 			log.Warn("cannot check the tool calls of a session's last turn", "agent", r.agent, "call", r.proposedBy, "err", err)

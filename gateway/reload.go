@@ -52,6 +52,9 @@ func (g *Gateway) apply(ctx context.Context, c *Config) error {
 		}
 		g.token.Store(token)
 	}
+	if err := g.providers.record(ctx, c); err != nil {
+		return err
+	}
 	old := g.router.Load()
 	routes.keepUnchanged(old)
 	g.router.Store(routes)

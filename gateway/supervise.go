@@ -1,17 +1,21 @@
 package gateway
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/http"
 	"slices"
 	"strings"
 
+	"google.golang.org/grpc/metadata"
+
 	"github.com/creto-systems/creto/gateway/calls"
 	"github.com/creto-systems/creto/gateway/wire"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 	approval "github.com/creto-systems/creto/oversight/kind"
+	"github.com/creto-systems/creto/oversight/sessionid"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
@@ -62,6 +66,11 @@ func (x *exchange) findToolResults(relayed *relayedCalls) *wire.Error {
 	gateway := x.gatewayTools()
 	x.unchecked = slices.DeleteFunc(x.request.ToolResults(), func(r wire.ToolResult) bool {
 		needed := needsDecision(r, x.client, gateway)
+		if x.api.Family() == wire.GenerateContent { // a client can give its own ID to a call that had none
+			if id := wire.FunctionCallID(r.Name, []byte(r.Input)); id != r.CallID {
+				relayed.forget(x.caller.Agent, id)
+			}
+		}
 		if !needed && r.Name != "exec" { // a script's result does not show that no tool ran
 			relayed.forget(x.caller.Agent, r.CallID)
 		}
@@ -108,6 +117,7 @@ func (g *Gateway) checkDecisions(ctx context.Context, x *exchange, state *cretov
 	var allowed bool
 	if len(undecided) > 0 {
 		x.request.CompleteToolCalls(undecided)
+		g.relayed.complete(x.caller.Agent, undecided)
 		var err error
 		if allowed, err = g.reportUnchecked(ctx, x.uncheckedReport(), undecided); err != nil { // the sweep tries again
 			g.log.Warn("cannot record an unchecked tool call", "agent", x.caller.Agent, "err", err)
@@ -138,6 +148,7 @@ func (x *exchange) gatewayTools() gatewayTools {
 // uncheckedReport describes a session to the ledger.
 type uncheckedReport struct {
 	token, conversation nhi.Digest
+	session             nhi.Digest // see sessionid.Header
 	userAgent           string
 	client              toolClient
 	proposedBy          uint64 // the model call, if its tool calls have no result
@@ -145,10 +156,9 @@ type uncheckedReport struct {
 
 func (x *exchange) uncheckedReport() uncheckedReport {
 	r := uncheckedReport{token: x.caller.Token, conversation: x.thread(), userAgent: x.r.UserAgent(), client: x.client}
-	if r.conversation == (nhi.Digest{}) {
-		session, _ := x.labels()
-		r.conversation = approval.CallDigest(session)
-	}
+	session, _ := x.labels()
+	r.conversation = cmp.Or(r.conversation, approval.CallDigest(session))
+	r.session = cmp.Or(approval.CallDigest(cmp.Or(firstLabel(x.r.Header, sessionid.Header), session)), r.conversation)
 	return r
 }
 
@@ -164,6 +174,7 @@ func (g *Gateway) reportUnchecked(ctx context.Context, r uncheckedReport, calls 
 		tool, arguments := asHookReports(call, r.client)
 		req.Calls = append(req.Calls, &cretov1.RelayedToolCall{Id: id[:], Tool: fmt.Sprintf("%.256s", strings.ToValidUTF8(tool, "?")), Arguments: arguments})
 	}
+	ctx = metadata.AppendToOutgoingContext(ctx, sessionid.Metadata, string(r.session[:]))
 	var resp *cretov1.ReportUncheckedToolResponse
 	err = retry(ctx, func() (err error) {
 		resp, err = cretov1.NewSupervisionServiceClient(g.client).ReportUncheckedTool(ctx, req)

@@ -16,7 +16,7 @@ var hookNames = map[string]string{
 	"bash": "Bash", "shell": "Bash", "shell_command": "Bash", "exec_command": "Bash", "local_shell_call": "Bash", "shell_call": "Bash",
 	"monitor": "Monitor", "powershell": "PowerShell", "apply_patch": "apply_patch", "apply_patch_call": "apply_patch",
 	"write": "Write", "create": "Write", "edit": "Edit", "multiedit": "MultiEdit", "notebookedit": "NotebookEdit",
-	"read": "Read", "view": "Read", "webfetch": "WebFetch", "web_fetch": "WebFetch",
+	"run_shell_command": "Bash", "read": "Read", "view": "Read", "webfetch": "WebFetch", "web_fetch": "WebFetch",
 }
 
 // actsOnMachine reports whether a call needs a hook even if it gets no result. Clients also define
@@ -40,7 +40,7 @@ var (
 )
 
 // asHookReports returns the tool and the JSON object that the client's hook would have sent for a call.
-// The arguments are nil if they were too large to keep.
+// The arguments are nil if the gateway could not read them.
 func asHookReports(call wire.ToolCall, client toolClient) (tool string, arguments []byte) {
 	tool = call.Name
 	if known := hookNames[strings.ToLower(tool)]; known != "" {

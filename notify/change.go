@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	changes "github.com/creto-systems/creto/access/change/request"
@@ -18,6 +19,9 @@ import (
 // topicChange is the topic of a change request that waits for any admin, whose ID is the subject. Only e-mail gets it.
 const topicChange = "change.requested"
 
+// maxChangeSentence is how many bytes a mail has of each sentence about a change request.
+const maxChangeSentence = 300
+
 // AnnounceRequest queues the mail about a change request. It runs in Apply.
 func AnnounceRequest(v ledger.View, r *changes.Request, at int64) []ledger.Write {
 	m := outbox.Message{Topic: topicChange, Subject: r.ID, Until: r.Body.Expires}
@@ -25,8 +29,8 @@ func AnnounceRequest(v ledger.View, r *changes.Request, at int64) []ledger.Write
 }
 
 // describeChange writes the mail and finds its recipients. There are none once the request has ended.
-// The mail has nothing that the sender wrote.
-func (n *notice) describeChange(state *approvalapi.State, e *endpoint, url string) {
+// Until an admin has confirmed the request, the mail has nothing that the sender wrote.
+func (n *notice) describeChange(state *approvalapi.State, e *endpoint, cfg *Config) {
 	e.Settings.To = nil // the channel's fixed recipients need not be admins
 	r := changes.Get(state.View, n.Message.Subject)
 	if r == nil || r.State != changes.Waiting {
@@ -42,7 +46,14 @@ func (n *notice) describeChange(state *approvalapi.State, e *endpoint, url strin
 		n.people = slices.DeleteFunc(n.people, func(p person) bool { return p.id == r.First.Admin })
 		n.subject = n.title + " from " + sender + " needs a second admin"
 		n.summary = first + " has confirmed a protected change. Nothing changes until a second tenant admin confirms it with a passkey."
+		if sentences := cfg.OutlineChange(state, r); len(sentences) > 0 {
+			for i, sentence := range sentences {
+				sentences[i] = "- " + display.Excerpt(sentence, maxChangeSentence) + "."
+			}
+			n.details = []string{"The change:\n" + strings.Join(sentences, "\n")}
+		}
 	}
 	until := time.Unix(0, r.Body.Expires).UTC().Format("2006-01-02 15:04 MST")
-	n.details, n.link = []string{"Review it before " + until + ":"}, url
+	n.details = append(n.details, "Review it before "+until+":")
+	n.link = cfg.Approvals.ChangeURL(n.Tenant, r.ID)
 }

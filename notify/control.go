@@ -223,7 +223,11 @@ func (m *controlMail) changes() (weakening, other []announcement, _ error) {
 		if leaf.Kind == outbox.KindRemove {
 			addLeaf(leaf, "removed the channel "+m.Retired.Name)
 		} else if b := eventBody[outbox.SetBody](leaf.Event); !m.sameChannel(*m.Retired, outbox.Channel{Type: b.Type, Config: b.Config, Index: leaf.Index}) {
-			addLeaf(leaf, "replaced the channel "+m.Retired.Name)
+			text := "replaced the channel " + m.Retired.Name
+			if b.Relay != "" {
+				text += ", which now sends mail through " + b.Relay
+			}
+			addLeaf(leaf, text)
 		}
 	}
 	for _, index := range slices.Sorted(maps.Keys(states)) {

@@ -104,8 +104,8 @@ func readNotice(state *approvalapi.State, d *outbox.Delivery) (*notice, error) {
 			return nil, err
 		}
 		n.title, n.summary = n.request.title(), cmp.Or(summaries[m.Topic], "The request is "+n.request.State.String()+".")
-		n.details = []string{n.request.brief.Sentence()}
-		n.subject = fmt.Sprintf("%s wants to run %s: %s", n.request.brief.Agent, n.request.Action.Operation, n.title)
+		n.details = []string{n.request.briefSentence()}
+		n.subject = fmt.Sprintf("%s wants to %s: %s", n.request.brief.Agent, n.request.verb(), n.title)
 		if n.request.Budget != nil {
 			n.describeBudgetRequest()
 		}
@@ -141,7 +141,7 @@ func (n *notice) describeLateDecision() {
 	results := map[string]string{
 		"approved": "was approved", "denied": "was denied", "edited": "got a suggestion", "responded": "got feedback", "expired": "has expired",
 	}
-	n.subject = fmt.Sprintf("Request %d of %s to run %s %s", r.ID, r.brief.Agent, r.Action.Operation, cmp.Or(results[r.Outcome()], "was decided"))
+	n.subject = fmt.Sprintf("Request %d of %s to %s %s", r.ID, r.brief.Agent, r.verb(), cmp.Or(results[r.Outcome()], "was decided"))
 	n.summary = r.outcome()
 	if r.Outcome() == "edited" {
 		n.summary += " Read the suggestion on the request's page. If you agree with it, tell the agent to run it."
@@ -166,8 +166,9 @@ type request struct {
 	*oversight.Approval
 	detail *cretov1.ApprovalDetail
 
-	summary display.Summary
-	brief   display.Summary // without parameters, for channels that must not have them
+	summary    display.Summary
+	brief      display.Summary // without parameters, for channels that must not have them
+	kindOfCall string          // empty unless it is a coding agent's
 
 	reserved []string // the amounts, each in its meter's unit
 	budget   *budget  // nil unless a person asks for a higher budget
@@ -183,8 +184,9 @@ func readRequest(state *approvalapi.State, id uint64) (*request, error) {
 	shown := state.Displayed(a)
 	summary := display.Summarize(shown)
 	summary.Facts = append(approvalapi.TaskFacts(detail.GetRunTask()), summary.Facts...)
+	r := &request{Approval: a, detail: detail, summary: summary, kindOfCall: kindOfCall(shown)}
 	shown.Parameters, shown.Memory = nil, nil
-	r := &request{Approval: a, detail: detail, summary: summary, brief: display.Summarize(shown)}
+	r.brief = display.Summarize(shown)
 	for _, one := range a.Reserve {
 		amount := fmt.Sprintf("%d %s", one.Amount, one.Meter)
 		if currency, ok := money.Currency(one.Meter); ok {

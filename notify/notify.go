@@ -14,6 +14,7 @@ import (
 	"slices"
 	"time"
 
+	changes "github.com/creto-systems/creto/access/change/request"
 	"github.com/creto-systems/creto/internal/redact"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/outbox"
@@ -38,6 +39,8 @@ type Config struct {
 	Origin string
 	// Secret returns the cluster's secret, from which the console derives mailed invitations.
 	Secret func() []byte
+	// OutlineChange says what a change request does, for its second admin.
+	OutlineChange func(*approvalapi.State, *changes.Request) (sentences []string)
 	// MayReadSettings reports whether the caller of an RPC may see addresses.
 	MayReadSettings func(context.Context) bool
 	Logger          *slog.Logger
@@ -75,11 +78,12 @@ func (e *endpoint) secrets() redact.Secrets {
 
 func openEndpoint(state *approvalapi.State, c outbox.Channel) (*endpoint, error) {
 	e := &endpoint{tenant: state.Tenant().ID, name: c.Name}
+	var recordedRelay string
 	if leaf, ok := state.Leaf(c.Index); ok {
-		e.setAt = leaf.Time
+		e.setAt, recordedRelay = leaf.Time, eventBody[outbox.SetBody](leaf.Event).Relay
 	}
 	// The configuration is checked again because the ledger cannot read addenda.
-	if json.Unmarshal(state.Addendum(c.Index, c.Config), &e.Config) != nil || e.Check(c.Type) != nil {
+	if json.Unmarshal(state.Addendum(c.Index, c.Config), &e.Config) != nil || e.Check(c.Type) != nil || recordedRelay != "" && recordedRelay != e.Settings.SMTP {
 		return nil, errors.New("the channel's configuration was erased or is invalid; add the channel again")
 	}
 	return e, nil
@@ -120,7 +124,7 @@ func (s *Service) Send(ctx context.Context, d *outbox.Delivery) (report outbox.R
 		} else if d.Message.Topic == topicEscapes {
 			unusable = n.describeEscapes(state, e)
 		} else if d.Message.Topic == topicChange {
-			n.describeChange(state, e, s.cfg.Approvals.ChangeURL(d.Tenant, d.Message.Subject))
+			n.describeChange(state, e, &s.cfg)
 		} else if d.Message.Topic == topicTools {
 			unusable = n.describeTools(state, e)
 		} else if d.Message.Topic == topicPrices {

@@ -109,3 +109,9 @@ func (g *StandingGrant) bind(r *request) {
 		g.Definition, g.BoundBy = r.definition, r.id
 	}
 }
+
+// ReportedAddress returns the address of the MCP server that a call's gate reports, or "".
+func (q *Question) ReportedAddress() string {
+	memory, _ := q.readReferences() // a caller can also report none
+	return tooldef.DecodeReference(memory).Address
+}

@@ -73,6 +73,7 @@ type Question struct {
 	Request   authz.Request
 	Engine    *authz.Engine
 	Guards    []*authz.Guard
+	View      ledger.View // only for Config.FindEscape; it can be nil
 
 	Decide      func(*authz.Request) authz.Decision
 	KeyedDigest func([]byte) (nhi.Digest, error) // see ledger.Plaintext
@@ -153,6 +154,7 @@ func (o *Oversight) Evaluate(v ledger.View, ev *nhi.Event, chain *registry.Chain
 		f.Hooked = o.cfg.NamesClient != nil && o.cfg.NamesClient(q.Request.Arguments.References)
 	}
 	if d.Outcome == authz.Allow && v.Active() >= level.Escapes && o.cfg.FindEscape != nil && !q.hadSecondPerson {
+		q.View = v
 		f.Escape = o.cfg.FindEscape(q, chains)
 	}
 	encoded, err := f.encode()

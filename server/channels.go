@@ -9,6 +9,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/creto-systems/creto/admin/changereview"
 	"github.com/creto-systems/creto/ledger/outbox"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"
@@ -25,7 +26,7 @@ func (s *Server) openChannels() error {
 	}
 	s.channels = notify.New(notify.Config{
 		Approvals: s.newApprovalService(), Commit: s.commitOutbox, Dialer: dialer, Origin: s.consoleOrigin(), Logger: s.log,
-		Log: s.ledger, Leading: s.raft.Leading, Secret: s.logKeys.Secret,
+		Log: s.ledger, Leading: s.raft.Leading, Secret: s.logKeys.Secret, OutlineChange: changereview.Outline,
 		MayReadSettings: func(ctx context.Context) bool {
 			return allows(ctx, roles.EventAddenda) || allows(ctx, roles.ChangeRequest)
 		},

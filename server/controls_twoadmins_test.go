@@ -152,7 +152,11 @@ func TestRecordProvesTwoAdmins(t *testing.T) {
 	a.byAuthority(ledger.KindHoldSet, hold)
 	c := a.withMail(t)
 	from := a.now()
-	a.contains(strings.Join(a.controlRecord(controls.Request{}).Lines()[:2], "\n"), "one admin was enough for the whole period")
+	a.contains(strings.Join(a.controlRecord(controls.Request{}).Lines()[:2], "\n"), "one admin was enough since the tenant was set up at ")
+	a.contains(a.controlRecord(controls.Request{From: from - 1, To: from}).AdminText(), "one admin was enough for the whole period")
+	early := a.controlRecord(controls.Request{From: 1, To: 2})
+	a.contains(early.AdminText(), "the tenant was not set up yet")
+	early.want(controls.TwoAdminsFile, "from")
 
 	on := a.together("the board asked", twoAdminsStep(true))
 	c.closeBatch()

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	access "github.com/creto-systems/creto/access/kind"
+	"github.com/creto-systems/creto/access/upstream"
 	"github.com/creto-systems/creto/evidence/controls"
 	"github.com/creto-systems/creto/ledger"
 	meterkind "github.com/creto-systems/creto/meter/kind"
@@ -17,6 +18,7 @@ import (
 	"github.com/creto-systems/creto/nhi/registry"
 	"github.com/creto-systems/creto/oversight/gap"
 	"github.com/creto-systems/creto/oversight/kind"
+	"github.com/creto-systems/creto/oversight/tooldef"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	"github.com/creto-systems/creto/test/lane"
 )
@@ -165,4 +167,22 @@ func TestBudgetChangesAreRows(t *testing.T) {
 		"raised the budget of bank from 9.00 USD per day to 9.00 USD per day in the mode notify",
 		"removed the budget of bank, which was 9.00 USD per day in the mode notify",
 		"raised the budget of bank from 5.00 USD per day to 5.00 USD per day plus 1.00 USD until "+until.UTC().Format(time.RFC3339))
+}
+
+func TestSeparateGatewaysNameForAProtectedServerEscapes(t *testing.T) {
+	lane.Integration(t)
+	e := newEvidenceTest(t)
+	chain := kind.Chain{Name: "one", Steps: []kind.Step{{Eligible: []nhi.ID{e.bob.id}, Approve: 1, Deny: 1, Timeout: int64(time.Hour)}}, MinAssurance: kind.AssuranceSession}
+	e.byAuthority(kind.Publish, &kind.PublishBody{
+		Hard: `@id("all") permit (principal, action, resource);`, Chains: must(kind.EncodeChains([]kind.Chain{chain})),
+		Soft: `@id("refunds") @oversight("one") forbid (principal, action == Action::"mcp.payments.lookup", resource);`,
+	})
+	e.byAuthority(upstream.KindSet, &upstream.Entry{Type: upstream.MCPServer, Name: "payments", Address: "https://pay.example.com/mcp", SecondPerson: true})
+	for name, address := range map[string]string{"pay": "https://pay.example.com/mcp/?v=2", "wiki": "https://wiki.example.com/mcp"} {
+		must(e.agent.RequestApproval(t.Context(), &cretov1.RequestApprovalRequest{
+			Tenant: e.Tenant[:], IdempotencyKey: rand.Text(), ExecutionId: rand.Text(), Memory: tooldef.Reference{Address: address}.Memory(),
+			Action: &cretov1.ApprovalAction{Operation: "mcp." + name + ".lookup", Parameters: "{}", Erasable: true},
+		}))
+	}
+	e.controlRecord(controls.Request{}).want(controls.EscapesFile, "operation rules", "mcp.pay.lookup|refunds")
 }

@@ -74,6 +74,7 @@ func (s *Server) Run(ctx context.Context) error {
 	task("api certificate", s.watchAPICertificate)
 	task("reload", gatewayHost{s}.runReloads)
 	task("served upstreams", upstreamHost{s}.follow)
+	service("copies of upstreams", upstreamHost{s}.fetchCopies)
 	service("record of upstreams", upstreamHost{s}.record)
 	task("anchors", s.anchors.Run)
 	task("consensus time", func(ctx context.Context) error {

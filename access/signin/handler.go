@@ -122,12 +122,20 @@ func setRules(v ledger.View, ev *ledger.Event, at int64, b *kind.RulesBody) ledg
 	}
 	b.Base = nhi.Digest{}
 	for i := range b.Rules {
-		if !admitsMembers(v, b.Rules[i].Account) {
+		if NeedsBudget(v, b.Rules[i].Account) {
 			return refuse(verify.OutcomeInvalid, fmt.Sprintf("the account of rule %d needs a budget of its own that blocks", i+1))
 		}
 	}
 	writes := mergeOrder(v, ev, at, b)
 	return ledger.Decision{Writes: append(writes, setRow(rulesKey, b))}
+}
+
+// NeedsBudget reports whether new rules are refused because they have an account without a budget. From
+// level 9, an account that has lost its budget can keep its rules, so that it blocks no other team's
+// change. Its people get no token meanwhile.
+func NeedsBudget(v ledger.View, account nhi.ID) bool {
+	hasRule := func(r kind.Rule) bool { return r.Account == account }
+	return !admitsMembers(v, account) && (v.Active() < level.Upstreams || !slices.ContainsFunc(Rules(v).Rules, hasRule))
 }
 
 // admitsMembers reports whether an account's model calls are limited: by its budget, or because it is

@@ -319,3 +319,16 @@ func TestLevel3HasNoSignIn(t *testing.T) {
 		t.Errorf("got %s, want an unknown kind", r.State)
 	}
 }
+
+func TestTeamWithoutABudgetBlocksNoOtherRule(t *testing.T) {
+	for active, want := range map[uint32]verify.OutcomeCode{level.V8: verify.OutcomeInvalid, level.Upstreams: verify.OutcomeAccepted} {
+		w := newWorldAt(t, active)
+		w.administer(meterkind.Set, meterkind.QuotaBody{Account: engineering, Meter: "cost_usd", Period: meterkind.Total, Mode: meterkind.Remove})
+		b := rules(50)
+		b.Rules[1].Actions = []string{"inference.*"}
+		w.Want(want, w.Submit(w.Event(w.Authority, kind.Rules, b))...)
+		w.Want(verify.OutcomeUnauthorized, w.byNode(w.tokenBody()))
+		b.Rules[1].Account = w.Tenant
+		w.Want(verify.OutcomeInvalid, w.Submit(w.Event(w.Authority, kind.Rules, b))...)
+	}
+}

@@ -7,11 +7,13 @@ import (
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter"
 	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/authz/roles"
 	"github.com/creto-systems/creto/nhi/canon"
 	"github.com/creto-systems/creto/nhi/registry"
 )
 
-// tableUpstreams has a row under each type for which an event was accepted.
+// tableUpstreams has a row under each type for which an event was accepted, and under the ID of each
+// separate gateway.
 const tableUpstreams ledger.Table = 0xa2
 
 type row struct {
@@ -49,10 +51,13 @@ func (handler) Expire(ledger.View, ledger.Timer, ledger.Stamp) ledger.Decision {
 
 func (handler) Decide(v ledger.View, ev *ledger.Event, _ ledger.Stamp) ledger.Decision {
 	byNode := ev.SignerSystem && ev.Signer.Type == registry.Node && ev.Signer.Role == registry.RoleVoter
+	body, err := Decode(ev.Kind, ev.Body)
+	if err == nil && isSeparate(body) {
+		return recordSeparate(v, ev, body.(*RecordBody))
+	}
 	if ev.Kind == KindRecord && !byNode || ev.Kind != KindRecord && !ledger.ByTenantAdmin(v, ev) {
 		return ledger.Decision{Outcome: verify.OutcomeUnauthorized}
 	}
-	body, err := Decode(ev.Kind, ev.Body)
 	if err != nil {
 		return meter.Refuse(verify.OutcomeInvalid, "the body is invalid")
 	}
@@ -67,10 +72,24 @@ func (handler) Decide(v ledger.View, ev *ledger.Event, _ ledger.Stamp) ledger.De
 			return meter.Refuse(verify.OutcomeConflict, "the list is already recorded")
 		}
 	}
-	next := row{Entries: body.applyTo(old.Entries)}
-	value, err := canon.Marshal(next)
-	if err != nil || len(value) > canon.MaxBytes || len(next.Entries) > maxEntries {
+	return write([]byte(body.entryType()), body.applyTo(old.Entries))
+}
+
+// recordSeparate replaces the list of the gateway that has signed an event.
+func recordSeparate(v ledger.View, ev *ledger.Event, b *RecordBody) ledger.Decision {
+	if ev.Signer == nil || ev.SignerSystem || ev.Signer.Type != registry.Service || !ledger.RolesOf(v, ev.Signer).Has(roles.Inference) {
+		return meter.Refuse(verify.OutcomeUnauthorized, "only a service with the inference role can record its providers")
+	}
+	if old, found := rows.Value[row](v, tableUpstreams, ev.Agent[:]); found && (List{Entries: old.Entries}).Matches(b.Entries) {
+		return meter.Refuse(verify.OutcomeConflict, "the list is already recorded")
+	}
+	return write(ev.Agent[:], b.Entries)
+}
+
+func write(key []byte, entries []Entry) ledger.Decision {
+	value, err := canon.Marshal(row{Entries: entries})
+	if err != nil || len(value) > canon.MaxBytes || len(entries) > maxEntries {
 		return meter.Refuse(verify.OutcomeInvalid, "the list is full; remove a provider or an MCP server")
 	}
-	return ledger.Decision{Writes: []ledger.Write{{Table: tableUpstreams, Key: []byte(body.entryType()), Value: value}}}
+	return ledger.Decision{Writes: []ledger.Write{{Table: tableUpstreams, Key: key, Value: value}}}
 }

@@ -1,6 +1,6 @@
 // Package upstream keeps the ledger's lists of model providers and MCP servers. A node from `creto
 // setup` serves only the entries of these lists, so an entry takes effect together with its rules.
-// Any other node records what it serves.
+// Any other node, and a separate inference gateway, records what it serves.
 package upstream
 
 import (
@@ -17,7 +17,7 @@ import (
 const (
 	KindSet    = "upstream.set"    // an admin adds or replaces an Entry
 	KindRemove = "upstream.remove" // an admin: RemoveBody
-	KindRecord = "upstream.record" // a node: RecordBody
+	KindRecord = "upstream.record" // a node or a separate gateway: RecordBody
 )
 
 // KindNames lists the event kinds.
@@ -61,6 +61,8 @@ type RecordBody struct {
 	Entries []Entry `cbor:"2,keyasint,omitempty"`
 	// Upgrade marks the only record of a node from setup. It is refused unless the list is [List.Open].
 	Upgrade bool `cbor:"3,keyasint,omitzero"`
+	// Separate marks the record of a separate inference gateway. It replaces only that gateway's own list.
+	Separate bool `cbor:"4,keyasint,omitzero"`
 }
 
 // Encode returns the canonical body.
@@ -178,6 +180,9 @@ func (b *RemoveBody) check() error {
 }
 
 func (b *RecordBody) check() error {
+	if b.Separate && (b.Upgrade || b.Type != Provider) {
+		return errors.New("a separate gateway records only providers, and no upgrade")
+	}
 	for i, e := range b.Entries {
 		if e.Type != b.Type || e.SecondPerson || indexOf(b.Entries, e.Name) != i {
 			return errors.New("the entries must have the record's type and different names, and cannot need a second person")
@@ -243,10 +248,26 @@ func (l List) Matches(entries []Entry) bool {
 // One admin can set such an entry.
 func (l List) OnlyTightens(e Entry) bool { return e.SecondPerson && l.HasTarget(e) }
 
+// Renames reports whether an entry of the list is missing from a file's entries, which have a new name
+// for the same address and settings. The old name is then served until the list has the new one.
+func (l List) Renames(old Entry, file []Entry) bool {
+	return indexOf(file, old.Name) < 0 && slices.ContainsFunc(file, func(e Entry) bool {
+		return indexOf(l.Entries, e.Name) < 0 && e.Address == old.Address && e.Settings == old.Settings
+	})
+}
+
+func isSeparate(b Body) bool {
+	record, ok := b.(*RecordBody)
+	return ok && record.Separate
+}
+
 // Lists has a tenant's lists by type. A client builds them from the log.
 type Lists map[string]List
 
 // Add applies the body of the next accepted event.
 func (l Lists) Add(b Body) {
+	if isSeparate(b) {
+		return
+	}
 	l[b.entryType()] = List{Entries: b.applyTo(l[b.entryType()].Entries)}
 }

@@ -285,10 +285,10 @@ func (s *Service) WithdrawChange(ctx context.Context, req *cretov1.WithdrawChang
 	tenant := nhi.ID(req.GetTenant())
 	var withdrawn bool
 	end := &request.CloseBody{Request: req.GetId(), State: request.Withdrawn}
-	err := s.read(ctx, tenant, req.GetId(), func(_ *approvalapi.State, r *request.Request, caller nhi.ID) error {
+	err := s.read(ctx, tenant, req.GetId(), func(state *approvalapi.State, r *request.Request, caller nhi.ID) error {
 		withdrawn = r.State == request.Withdrawn
 		if caller != r.Body.Sender {
-			end.State, end.By = request.Rejected, caller
+			end = changereview.Rejection(state, r.ID, caller)
 		}
 		return nil
 	})

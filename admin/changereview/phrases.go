@@ -68,6 +68,7 @@ var objects = map[string]string{
 	"team.set":                " for {Account}",
 	"token.create":            " for {Agent}",
 	"token.revoke":            " {Token}",
+	"upstream.remove":         " {Name}",
 	"upstream.set":            " {Name} at {Address}",
 	"usage.reverse":           " of event {Index}",
 	"workload.starters":       ": {Name}",

@@ -10,6 +10,8 @@ import (
 
 	"github.com/creto-systems/creto/access/change"
 	"github.com/creto-systems/creto/access/change/request"
+	access "github.com/creto-systems/creto/access/kind"
+	"github.com/creto-systems/creto/access/signin"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/meter"
 	meterkind "github.com/creto-systems/creto/meter/kind"
@@ -31,6 +33,11 @@ func (p *Plan) staleness(state *approvalapi.State) string {
 			definition := event{Event: change.Event{Kind: meterkind.MeterDefine}, body: &meterkind.MeterBody{Name: name}}
 			subjects = append(subjects, definition.subject(state.Tenant().ID))
 		}
+		if b, ok := e.body.(*access.RulesBody); ok {
+			if index, removed := budgetRemoved(state, b, p.Seen); removed {
+				return fmt.Sprintf("event %d has since removed the budget that a new sign-in rule needs", index)
+			}
+		}
 		if b, ok := e.body.(*meterkind.AccountBody); ok {
 			if index, taken := pathTaken(state, b.Parent, e.name(), p.Seen); taken {
 				return fmt.Sprintf("event %d has since given another account the same path", index)
@@ -49,6 +56,27 @@ func (p *Plan) staleness(state *approvalapi.State) string {
 	}
 	first := slices.MinFunc(later, func(a, b latest) int { return cmp.Compare(a.index, b.index) })
 	return fmt.Sprintf("event %d (%s) has since changed the same thing", first.index, actionOf(first.event))
+}
+
+// budgetRemoved finds an event from an index on that makes the ledger refuse some sign-in rules.
+func budgetRemoved(state *approvalapi.State, b *access.RulesBody, from uint64) (index uint64, _ bool) {
+	var unlimited []nhi.ID
+	for _, rule := range b.Rules {
+		if signin.NeedsBudget(state.View, rule.Account) {
+			unlimited = append(unlimited, rule.Account)
+		}
+	}
+	if len(unlimited) == 0 {
+		return 0, false
+	}
+	for _, index := range ledger.IndexesOfKind(state.View, meterkind.Set, from, math.MaxInt) {
+		if e := logged(state, index); e != nil {
+			if q := e.body.(*meterkind.QuotaBody); q.Mode != meterkind.Block && slices.Contains(unlimited, q.Account) {
+				return index, true
+			}
+		}
+	}
+	return 0, false
 }
 
 // metersOf returns the meters in whose units an event has amounts.

@@ -146,7 +146,11 @@ func (p *Plan) planChannels(ctx context.Context, cfg Config, spec *Manifest) ([]
 		}
 		config, refusal := want.config(name, cfg.Getenv)
 		plan = append(plan, Change{Diff: diff, refusal: refusal, send: func(ctx context.Context, s Submitter) error {
-			_, err := channel.Set(ctx, s, name, want.Type, config)
+			active, err := channel.ActiveLevel(ctx, cfg.Conn, cfg.Tenant)
+			if err != nil {
+				return err
+			}
+			_, err = channel.Set(ctx, s, active, name, want.Type, config)
 			return err
 		}})
 	}

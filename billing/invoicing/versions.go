@@ -61,9 +61,10 @@ func (v *BookVersions) After(ns int64) *cretov1.PriceBook {
 	return nil
 }
 
-// PendingAfter returns the newest unapproved version that was proposed after another, or nil.
+// PendingAfter returns the newest unapproved version that was proposed after another, or nil. One
+// without its text withdraws those before it, and does not count itself.
 func (v *BookVersions) PendingAfter(other *cretov1.PriceBook) *cretov1.PriceBook {
-	if n := len(v.proposed); n > 0 && v.proposed[n-1].GetProposedIndex() > other.GetProposedIndex() {
+	if n := len(v.proposed); n > 0 && v.proposed[n-1].GetStored() && v.proposed[n-1].GetProposedIndex() > other.GetProposedIndex() {
 		return v.proposed[n-1]
 	}
 	return nil

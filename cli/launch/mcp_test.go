@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/creto-systems/creto/oversight/hook"
+	"github.com/creto-systems/creto/oversight/sessionid"
 )
 
 // startMCPProxy returns a proxy whose token has ended, to gateways that describe each request.
@@ -110,5 +111,15 @@ func TestAddMCPToClaude(t *testing.T) {
 		if exempt := c.Env[hook.GatewayVariable] != ""; exempt != (at >= 0) || strings.Contains(strings.Join(c.Args, " "), p.Gateway.Token) {
 			t.Errorf("%+v: got %q and %v, want no key in the arguments, and an exemption only with the flag", tt, c.Args, c.Env)
 		}
+	}
+}
+
+func TestProxyNamesTheRunsSession(t *testing.T) {
+	p := startProxy(t, twoTokens{"good", "good", nil}, func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, r.Header.Get(sessionid.Header)) })
+	req := httptest.NewRequest(http.MethodPost, "/v1/messages", nil)
+	req.Header.Set("Authorization", "Bearer "+p.Gateway.Token)
+	w := httptest.NewRecorder()
+	if p.serve(w, req); w.Body.String() != SessionID() {
+		t.Errorf("got %q, want the ID that the run's gaps have", w.Body)
 	}
 }

@@ -22,6 +22,7 @@ import (
 	"github.com/creto-systems/creto/internal/lazy/regexp"
 	"github.com/creto-systems/creto/internal/membudget"
 	"github.com/creto-systems/creto/internal/outproxy"
+	"github.com/creto-systems/creto/oversight/sessionid"
 )
 
 // maxReplay is the largest request that the proxy keeps for a second attempt. It is the gateway's
@@ -131,6 +132,7 @@ func (p *Proxy) route(r *httputil.ProxyRequest, inference *url.URL) {
 		return
 	}
 	rewrite(r, inference)
+	r.Out.Header.Set(sessionid.Header, SessionID())
 	if tools := p.gatewayTools.Load(); tools != nil {
 		r.Out.Header.Set("Creto-Gateway-Tools", *tools)
 	}

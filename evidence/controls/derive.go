@@ -21,15 +21,16 @@ const (
 
 // deriver turns verified entries into the report's tables.
 type deriver struct {
-	from, to  int64
-	statement *control.Statement
-	summary   *Summary
-	files     *files
-	names     map[nhi.ID]string
-	history   *control.History
-	requests  requests
-	nameBytes int
-	newer     *newer // nil in version 1
+	from, to     int64
+	statement    *control.Statement
+	summary      *Summary
+	files        *files
+	names        map[nhi.ID]string
+	history      *control.History
+	requests     requests
+	nameBytes    int
+	firstSetting int64  // the time of the tenant's first link of a setting; 0 if it has none
+	newer        *newer // nil in version 1
 
 	periods []*period          // ended or not, in the order of their starts
 	current map[nhi.ID]*period // by team; the zero ID has the policy's
@@ -131,6 +132,9 @@ func (d *deriver) addChange(e *control.Entry, f *control.Facts) error {
 	if l.Kind == kindAccept {
 		c.request = f.Name
 	}
+	if l.Kind == control.KindReject {
+		c.rejects, c.listsSteps = f.Name, true
+	}
 	if d.newer != nil {
 		d.newer.changes[l.Index] = c // the chain States can add to it
 	} else {
@@ -146,6 +150,7 @@ type described struct {
 	actor, subject nhi.ID
 	difference     string
 	request        string // that it confirms
+	rejects        string // a request
 	listsSteps     bool
 }
 

@@ -1,6 +1,7 @@
 package controls
 
 import (
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -23,10 +24,13 @@ func (n *newer) describeRequests() {
 	if !n.statement.CountsUnobserved {
 		return
 	}
-	texts := make(map[string][]string) // by confirmed request
+	texts := make(map[string][]string)       // by confirmed request
+	rejections := make(map[string]described) // by request
 	for _, c := range n.changes {
 		if c.request != "" {
 			texts[c.request] = nil
+		} else if c.rejects != "" {
+			rejections[c.rejects] = c
 		}
 	}
 	for _, s := range n.steps {
@@ -51,6 +55,10 @@ func (n *newer) describeRequests() {
 			continue
 		case len(steps) > 0:
 			c.Text, c.listsSteps = c.Text+": "+strings.Join(steps, "; "), true
+		case rejections[c.request].rejects != "":
+			rejection := rejections[c.request]
+			c.Text += fmt.Sprintf("; %s then rejected it, and the row of event %d has its steps", n.name(rejection.actor), rejection.link.Index)
+			c.listsSteps = true
 		case c.link.Time < n.statement.UnobservedFrom:
 			c.Text += "; the record cannot list its steps before feature level 9"
 		default:

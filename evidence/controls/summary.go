@@ -22,6 +22,8 @@ type Summary struct {
 	Warnings []string `json:"warnings"`
 	Limits   []string `json:"-"` // what no record proves
 
+	startsAtSetup bool // AdminPeriods starts after From, because the tenant had no setting before
+
 	Approvals        *Table[Approval] `json:"approvals"`
 	Decisions        map[string]int   `json:"decisions"`
 	WithoutArguments int              `json:"without_arguments"` // requests whose arguments were erased or withheld

@@ -1,6 +1,7 @@
 package controls
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 
@@ -109,10 +110,17 @@ func (n *newer) reason(digest nhi.Digest) string {
 	return control.ErasedReason
 }
 
+// writeAdminPeriods starts, from level 9, at the tenant's first setting. It had no admin before that.
 func (n *newer) writeAdminPeriods() {
-	switches := n.twoAdmins.switches
+	switches, start := n.twoAdmins.switches, n.from
+	if n.statement.CountsUnobserved {
+		if start = max(start, cmp.Or(n.firstSetting, n.to)); start >= n.to {
+			return
+		}
+		n.summary.startsAtSetup = start > n.from
+	}
 	for i, s := range switches {
-		from, to := max(s.link.Time, n.from), n.to
+		from, to := max(s.link.Time, start), n.to
 		if i+1 < len(switches) {
 			to = switches[i+1].link.Time
 		}
@@ -137,10 +145,14 @@ const maxNamedTimes = 3
 
 // AdminText says whether one admin could weaken the control.
 func (s *Summary) AdminText() string {
-	switch s.OneAdmin.Count {
-	case 0:
+	switch {
+	case s.AdminPeriods.Count == 0:
+		return "the tenant was not set up yet in this period"
+	case s.OneAdmin.Count == 0:
 		return "a protected change needed two admins for the whole period"
-	case s.AdminPeriods.Count:
+	case s.OneAdmin.Count == s.AdminPeriods.Count && s.startsAtSetup:
+		return "one admin was enough since the tenant was set up at " + secondsText(s.OneAdmin.Shown[0].From) + ": the rule of two admins was off"
+	case s.OneAdmin.Count == s.AdminPeriods.Count:
 		return "one admin was enough for the whole period: the rule of two admins was off"
 	}
 	var times []string

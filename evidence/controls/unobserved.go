@@ -73,8 +73,8 @@ func (d *deriver) describeUnchecked(g *Gap, e *control.Entry, f *control.Facts) 
 	return nil
 }
 
-// SessionText counts the sessions and people that were not observed. It must stand beside every count
-// of escapes, and beside every claim that the record is complete.
+// SessionText counts the sessions and people that were not observed. Show it with every count of
+// escapes, and with every claim that the record is complete.
 func (s *Summary) SessionText() string {
 	if s.Unobserved == nil || s.Unobserved.UnobservedCounts == nil {
 		return "the sessions and people that were not observed cannot be counted before feature level 9"

@@ -203,6 +203,9 @@ func (v *verifier) checkEntry(chain control.Chain, e *control.Entry) error {
 	if e.Masked != nil && !(v.mayMask && replacesArguments(e)) {
 		return errors.New("its masked copy replaces nothing")
 	}
+	if d := v.derived; chain.Whole() && (d.firstSetting == 0 || e.Link.Time < d.firstSetting) {
+		d.firstSetting = e.Link.Time
+	}
 	if !v.selection.TakeFrom(chain, &e.Link) {
 		if len(e.Facts)+len(e.Payload)+len(e.Addenda) > 0 {
 			return errors.New("it is not part of the period")

@@ -15,6 +15,12 @@ import (
 	"github.com/creto-systems/creto/sandbox/runspec"
 )
 
+// From level 9, the record has the address of each provider and MCP server.
+const (
+	settingsLimitV2     = "the gateways' own settings, such as the URL of an MCP server, and the members of groups that the identity provider has not reported"
+	settingsLimitLevel9 = "the servers of a separate MCP gateway, the gateways' keys and models, and the members of groups that the identity provider has not reported"
+)
+
 var limitsV2 = []string{
 	"that a majority of the nodes counted honestly: only an evidence pack proves completeness against the operator",
 	"the approvers' signatures: each request's evidence file has them",
@@ -22,7 +28,7 @@ var limitsV2 = []string{
 	"that a call is harmless if neither the tenant's rules nor the built-in ones describe it, such as a script in a file",
 	"that an action ran as it was allowed, or where, or how its owner answered the client's own prompt: the client reports those",
 	"that an earlier login was supervised: its token lasts for up to an hour after a later one has come under the rule",
-	"the gateways' own settings, such as the URL of an MCP server, and the members of groups that the identity provider has not reported",
+	settingsLimitV2,
 	"names, which are erasable and stored outside the log; the CSV files also have IDs",
 }
 
@@ -59,6 +65,10 @@ func (d *deriver) startVersion2() {
 	}
 	s := d.summary
 	s.Version, s.Limits, s.Page = int(control.V2), limitsV2, new(pageV2)
+	if d.statement.CountsUnobserved && d.statement.UnobservedFrom <= d.from {
+		s.Limits = slices.Clone(limitsV2)
+		s.Limits[slices.Index(s.Limits, settingsLimitV2)] = settingsLimitLevel9
+	}
 	s.Escapes, s.EscapeCauses = newTable[Escape](d.files, EscapesFile), make(map[string]int)
 	s.Outside = newTable[Outside](d.files, OutsideFile)
 	s.Needs = newTable[Need](d.files, RulesFile)

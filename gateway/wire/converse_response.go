@@ -33,6 +33,7 @@ func (o *observer) converseBlock(block value) {
 				o.problem = problemUnmetered // billed on top of the usage
 			} else {
 				o.propose(v.get("toolUseId"))
+				o.keepConverseCall(v)
 			}
 		case "reasoningContent":
 			o.extendSignature(v)

@@ -86,6 +86,7 @@ func (o *observer) candidate(v value) {
 				// ID is not recorded, because its FunctionCallID would confirm a guess of its arguments.
 				if !member.get("name").empty() {
 					o.propose(member.get("id"))
+					o.keepGeminiCall(member)
 				}
 			}
 			if !member.empty() {

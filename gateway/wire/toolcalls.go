@@ -16,17 +16,22 @@ type ToolCall struct {
 	// The arguments are a JSON object, or else the inside of a JSON string. Few are ever read, so they
 	// are not decoded before that.
 	object, escaped []byte
-	tooLarge        bool
+	unreadable      bool
 	position        uint64 // in a stream of the Chat API
 }
 
+// NewToolCall returns a call whose Arguments returns text and ok.
+func NewToolCall(id, name string, text []byte, ok bool) ToolCall {
+	return ToolCall{ID: id, Name: name, object: text, unreadable: !ok}
+}
+
 // Arguments returns the model's text, which is JSON unless the tool takes plain text. It returns false if
-// they were too large to keep. It is empty if the format is not known.
+// they were too large to keep, or came as Gemini's partialArgs. It is empty if the format is not known.
 func (c *ToolCall) Arguments() (text []byte, ok bool) {
 	if len(c.escaped) > 0 {
-		return value(slices.Concat([]byte{'"'}, c.escaped, []byte{'"'})).unquote(), !c.tooLarge
+		return value(slices.Concat([]byte{'"'}, c.escaped, []byte{'"'})).unquote(), !c.unreadable
 	}
-	return c.object, !c.tooLarge
+	return c.object, !c.unreadable
 }
 
 // Size returns about how many bytes the call holds.
@@ -36,20 +41,21 @@ func (c *ToolCall) Size() int { return len(c.ID) + len(c.Name) + cap(c.object) +
 type keptCalls struct {
 	list []ToolCall
 	size int
-	open bool // the last one is the current block of a Messages stream
+	open bool // the last one is the current block of a Messages or Converse stream
 }
 
 // callID returns the ID of a content block, an output item or an element of tool_calls.
 func callID(v value) string {
-	if id := v.get("call_id"); !id.empty() {
-		return id.text()
+	for _, name := range []string{"call_id", "toolUseId"} {
+		if id := v.get(name); !id.empty() {
+			return id.text()
+		}
 	}
 	return v.get("id").text()
 }
 
-// add copies a call in any of the three formats, unless it has the call already.
-func (k *keptCalls) add(v value) (added bool) {
-	id := callID(v)
+// add copies a call in any format, unless it has the call already.
+func (k *keptCalls) add(id string, v value) (added bool) {
 	if id == "" || len(k.list) == kind.MaxToolCalls || slices.ContainsFunc(k.list, func(c ToolCall) bool { return c.ID == id }) {
 		return false
 	}
@@ -72,7 +78,7 @@ func (k *keptCalls) read(i int, v value) {
 		case `"action"`, `"operation"`: // of a built-in tool of the Responses API, which has no name
 			c.Name = v.get("type").text()
 			k.extend(i, member)
-		case `"input"`, `"arguments"`:
+		case `"input"`, `"arguments"`, `"args"`:
 			k.extend(i, member)
 		}
 	}
@@ -83,7 +89,7 @@ func (k *keptCalls) extend(i int, v value) {
 	c := &k.list[i]
 	switch k.size += len(v); {
 	case k.size > maxKeptArguments:
-		c.tooLarge = true
+		c.unreadable = true
 	case v.kind() == '{':
 		c.object = slices.Clone(v)
 	case v.kind() == '"' && len(v) > 2:
@@ -93,12 +99,12 @@ func (k *keptCalls) extend(i int, v value) {
 
 // keepCall copies a content block or an output item, if the request asks for that.
 func (o *observer) keepCall(v value) {
-	o.calls.open = o.request.KeepToolCalls && o.calls.add(v)
+	o.calls.open = o.request.KeepToolCalls && o.calls.add(callID(v), v)
 }
 
 // keepChatCall copies an element of tool_calls. In a stream, only the first part of a call has its ID.
 func (o *observer) keepChatCall(v value) {
-	if !o.request.KeepToolCalls || o.calls.add(v) {
+	if !o.request.KeepToolCalls || o.calls.add(callID(v), v) {
 		return
 	}
 	for i, c := range slices.Backward(o.calls.list) {
@@ -106,6 +112,25 @@ func (o *observer) keepChatCall(v value) {
 			o.calls.read(i, v)
 			return
 		}
+	}
+}
+
+// keepConverseCall copies a toolUse block. In a stream, only the block's start has the call's ID.
+func (o *observer) keepConverseCall(v value) {
+	if callID(v) != "" {
+		o.keepCall(v)
+	} else if o.calls.open {
+		o.calls.extend(len(o.calls.list)-1, v.get("input"))
+	}
+}
+
+// keepGeminiCall copies the first piece of a functionCall.
+func (o *observer) keepGeminiCall(v value) {
+	if !o.request.KeepToolCalls || !o.calls.add(geminiCallID(v), v) {
+		return
+	}
+	if string(v.get("willContinue")) == "true" || !v.get("partialArgs").empty() {
+		o.calls.list[len(o.calls.list)-1].unreadable = true
 	}
 }
 
@@ -122,6 +147,14 @@ func (r *Request) CompleteToolCalls(calls []ToolCall) {
 			delete(missing, calls[i].ID)
 		}
 	}
+	if r.API.Family() == GenerateContent { // a call need not have the ID of its result
+		for _, result := range geminiToolResults(r) {
+			if i, ok := missing[result.CallID]; ok {
+				kept.extend(i, value(result.Input))
+			}
+		}
+		return
+	}
 	for _, item := range slices.Backward(r.items) {
 		if len(missing) == 0 {
 			return
@@ -136,6 +169,8 @@ func (r *Request) CompleteToolCalls(calls []ToolCall) {
 		for block := range v.get("content").elements() {
 			if block.get("type").text() == "tool_use" {
 				take(block)
+			} else if call := block.get("toolUse"); !call.null() {
+				take(call)
 			}
 		}
 	}

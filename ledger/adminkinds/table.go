@@ -102,7 +102,7 @@ var table = map[string]Row{
 
 	// Providers and MCP servers
 	"upstream.record": {Recorded: 9, Mailed: 9, Exempt: Always},
-	"upstream.remove": {Recorded: 9, Mailed: 9, Exempt: Always, Signers: DelegatedAdmins},
+	"upstream.remove": {Recorded: 9, Mailed: 9, Confirmable: 9, Exempt: Always, Signers: DelegatedAdmins},
 	"upstream.set":    {Recorded: 9, Mailed: 9, Confirmable: 9, Exempt: ByBody, Signers: DelegatedAdmins},
 
 	// Notifications and messages

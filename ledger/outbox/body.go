@@ -29,7 +29,8 @@ const (
 	MaxReceipt  = 128    // bytes
 
 	maxName     = 64
-	maxReceipts = 8 // of one subject on one channel
+	maxRelay    = 261 // a host name and a port
+	maxReceipts = 8   // of one subject on one channel
 	maxTestTo   = 32
 )
 
@@ -44,6 +45,9 @@ type SetBody struct {
 	Name   string     `cbor:"1,keyasint"`
 	Type   string     `cbor:"2,keyasint"`
 	Config nhi.Digest `cbor:"3,keyasint"` // addendum with settings and secrets; the API never returns it
+	// Relay repeats an e-mail channel's SMTP server for the control record, from level.Upstreams. A node
+	// sends nothing on a channel whose addendum has another.
+	Relay string `cbor:"4,keyasint,omitempty"`
 }
 
 // RemoveBody removes a channel. Its queued messages fail over or are dropped.
@@ -122,6 +126,9 @@ var errBatch = fmt.Errorf("a batch must have 1 to %d messages", MaxBatch)
 func (b *SetBody) check() error {
 	if CheckName(b.Type) != nil {
 		return errors.New("the channel type is invalid")
+	}
+	if len(b.Relay) > maxRelay {
+		return fmt.Errorf("the SMTP server's address has more than %d bytes", maxRelay)
 	}
 	return CheckName(b.Name)
 }

@@ -107,8 +107,9 @@ func isAdmin(v ledger.View, ev *ledger.Event) bool {
 func (o *Outbox) Decide(v ledger.View, ev *ledger.Event, stamp ledger.Stamp) ledger.Decision {
 	body, err := decode(ev.Event)
 	sent, _ := body.(*SentBody)
+	set, _ := body.(*SetBody)
 	switch {
-	case err != nil, sent != nil && v.Active() < level.Resilience && sent.needsResilience():
+	case err != nil, sent != nil && v.Active() < level.Resilience && sent.needsResilience(), set != nil && v.Active() < level.Upstreams && set.Relay != "":
 		return refuse(verify.OutcomeInvalid, "the body is invalid")
 	case byAdmin(body) && !isAdmin(v, ev):
 		return refuse(verify.OutcomeUnauthorized, "only the tenant's authority or a tenant admin can manage channels")

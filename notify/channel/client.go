@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/outbox"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -54,9 +55,15 @@ func Prepare(name, channelType string, c *Config) error {
 	return errors.Join(outbox.CheckName(name), c.Check(channelType))
 }
 
+// ActiveLevel returns the feature level for Set.
+func ActiveLevel(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID) (uint32, error) {
+	t, err := cretov1.NewIdentityServiceClient(conn).GetTenant(ctx, &cretov1.GetTenantRequest{Tenant: tenant[:]})
+	return t.GetActiveLevel(), err
+}
+
 // Set adds or replaces a channel. It always needs the secrets: keeping the old ones would let whoever
-// can change an address collect them there.
-func Set(ctx context.Context, signer Submitter, name, channelType string, c Config) (*creto.Result, error) {
+// can change an address collect them there. active is the cluster's feature level.
+func Set(ctx context.Context, signer Submitter, active uint32, name, channelType string, c Config) (*creto.Result, error) {
 	if err := Prepare(name, channelType, &c); err != nil {
 		return nil, err
 	}
@@ -67,6 +74,9 @@ func Set(ctx context.Context, signer Submitter, name, channelType string, c Conf
 	addendum := nhi.Addendum{Data: data}
 	rand.Read(addendum.Salt[:]) // never fails
 	body := &outbox.SetBody{Name: name, Type: channelType, Config: nhi.AddendumDigest(addendum)}
+	if active >= level.Upstreams {
+		body.Relay = c.Settings.SMTP
+	}
 	return submit(ctx, signer, body, creto.WithSaltedAddendum(addendum))
 }
 

@@ -96,6 +96,11 @@ type Facts struct {
 
 	// Session is that of a gap, from level 9. The gap's People are then the agent's person.
 	Session nhi.Digest `cbor:"30,keyasint,omitzero"`
+
+	// These say what a rejected change request asked for, from level 9.
+
+	Steps    []Step `cbor:"31,keyasint,omitempty"`
+	Unlisted uint64 `cbor:"32,keyasint,omitzero"` // events that Steps does not cover
 }
 
 // IDs returns the identities and accounts that the facts mention. Some can be zero or repeated.
@@ -103,6 +108,9 @@ func (f *Facts) IDs() []nhi.ID {
 	ids := append([]nhi.ID{f.Actor, f.Subject, f.Team}, f.People...)
 	for _, c := range f.Causes {
 		ids = append(ids, c.Human)
+	}
+	for _, s := range f.Steps {
+		ids = append(ids, s.Subject)
 	}
 	for _, v := range f.Votes {
 		ids = append(ids, v.Human)

@@ -86,6 +86,8 @@ func (h *History) Add(l *Link, f *Facts, payload []byte) (c Change, err error) {
 		}
 	case KindTools:
 		c.Text = f.Parameters
+	case KindReject:
+		c.Text = h.rejectionText(f)
 	case KindSignIn:
 		c = signInChange(h.signIn, f)
 		h.signIn = f
@@ -244,7 +246,7 @@ func (h *History) otherChange(kindName string, f *Facts) string {
 		subject = h.name(f.Subject)
 	}
 	people := list(h.Approvers(&Facts{People: f.People}))
-	phrase := cmp.Or(phrases[kindName], upstreamPhrases[kindName], "signed an event of the kind "+kindName)
+	phrase := cmp.Or(specificPhrase(kindName, f), phrases[kindName], upstreamPhrases[kindName], "signed an event of the kind "+kindName)
 	return strings.NewReplacer("SUBJECT", subject, "NAME", f.Name, "STATE", f.State, "PEOPLE", people).Replace(phrase)
 }
 

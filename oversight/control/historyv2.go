@@ -54,7 +54,7 @@ func Author(kindName, signer string) string {
 	case IsSignIn(kindName):
 		return "a sign-in"
 	case kindName == kindUpstreamRecord:
-		return "a node"
+		return "a gateway"
 	}
 	return signer
 }

@@ -88,6 +88,7 @@ var stepPhrases = map[string]string{
 	"subscription.resume":     "resumed a subscription",
 	"subscription.set":        "set a subscription",
 	"token.revoke":            "revoked a token",
+	"upstream.remove":         "removed NAME",
 	"usage.import":            "imported usage",
 	"usage.reverse":           "reversed usage",
 }

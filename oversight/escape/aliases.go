@@ -3,8 +3,10 @@ package escape
 import (
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 
+	"github.com/creto-systems/creto/access/upstream"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz"
 	"github.com/creto-systems/creto/nhi/callerteam"
@@ -30,11 +32,15 @@ func (finder *Finder) SetAliases(tenant nhi.ID, aliases map[string][]string) {
 func (finder *Finder) askedUnderAlias(q *oversight.Question, chains []byte) (rules []string) {
 	g := finder.gateway.Load()
 	call, isMCP := strings.CutPrefix(q.Request.Action, "mcp.")
-	if !isMCP || g == nil || g.tenant != q.Event.Tenant {
+	if !isMCP {
 		return nil
 	}
 	server, tool, _ := strings.Cut(call, ".")
-	for _, alias := range g.aliases[server] {
+	aliases := aliasesInLedger(q, server)
+	if g != nil && g.tenant == q.Event.Tenant {
+		aliases = append(aliases, g.aliases[server]...)
+	}
+	for _, alias := range aliases {
 		req := q.Request
 		req.Action = "mcp." + alias + "." + tool
 		req.Groups, _ = callerteam.AsEnforcing(req.Groups)
@@ -47,4 +53,24 @@ func (finder *Finder) askedUnderAlias(q *oversight.Question, chains []byte) (rul
 	}
 	slices.Sort(rules)
 	return slices.Compact(rules)
+}
+
+// aliasesInLedger returns the ledger's other names for the address that a call reports. The call can
+// come from a separate gateway, whose servers no node knows.
+func aliasesInLedger(q *oversight.Question, server string) (names []string) {
+	if q.View == nil {
+		return nil
+	}
+	reported := sync.OnceValue(func() string { return endpoint(q.ReportedAddress()) })
+	for _, e := range upstream.Read(q.View, upstream.MCPServer).Entries {
+		if e.Name != server && endpoint(e.Address) == reported() {
+			names = append(names, e.Name)
+		}
+	}
+	return names
+}
+
+// endpoint removes an address's query and final slash, and the ID that tooldef can append.
+func endpoint(address string) string {
+	return strings.TrimSuffix(address[:strings.IndexAny(address+" ", "? ")], "/")
 }

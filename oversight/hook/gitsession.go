@@ -1,6 +1,7 @@
 package hook
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/json"
@@ -138,7 +139,7 @@ func (h *Hook) reportGitGap(ctx context.Context, checker *toolcheck.Checker, e *
 	ctx, cancel := context.WithTimeout(ctx, checker.Timeout)
 	defer cancel()
 	_, err := cretov1.NewSupervisionServiceClient(checker.Cluster).ReportSupervisionGap(ctx, &cretov1.ReportSupervisionGapRequest{
-		Tenant: checker.Tenant[:], Type: gap.GitHookMissing, Client: string(h.Client), Session: e.Session,
+		Tenant: checker.Tenant[:], Type: gap.GitHookMissing, Client: string(h.Client), Session: cmp.Or(h.RunSession, e.Session),
 	})
 	switch status.Code(err) {
 	case codes.OK, codes.InvalidArgument, codes.FailedPrecondition: // the last two come from below feature level 9

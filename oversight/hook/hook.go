@@ -45,6 +45,8 @@ type Hook struct {
 	GatewayServers string
 	// Conversation is the value of ConversationVariable, for Copilot CLI.
 	Conversation string
+	// RunSession is the value of sessionid.Variable.
+	RunSession string
 	// GitSession is the value of githook.SessionVariable, which `creto run` sets.
 	GitSession githook.Session
 	// Getenv, if set, returns the variables that the client gives its hook.

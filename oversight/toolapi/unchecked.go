@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
 	"github.com/creto-systems/creto/ledger"
@@ -24,6 +25,7 @@ import (
 	"github.com/creto-systems/creto/oversight/escape"
 	"github.com/creto-systems/creto/oversight/gap"
 	"github.com/creto-systems/creto/oversight/kind"
+	"github.com/creto-systems/creto/oversight/sessionid"
 	"github.com/creto-systems/creto/oversight/toolcheck"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
@@ -59,7 +61,7 @@ func (s *Service) ReportUncheckedTool(ctx context.Context, req *cretov1.ReportUn
 		if state.Active() < level.Unobserved {
 			return nil
 		}
-		session := conversationOf(req)
+		session := cmp.Or(sessionOf(ctx), conversationOf(req))
 		if session == (nhi.Digest{}) && !resp.GetAllowed() && len(req.GetCalls()) > 0 { // the session ends with this call
 			session = nhi.Digest(req.GetCalls()[0].GetId())
 		}
@@ -82,6 +84,14 @@ func (s *Service) ReportUncheckedTool(ctx context.Context, req *cretov1.ReportUn
 		err = errors.Join(err, s.recordCall(ctx, tenant, c))
 	}
 	return resp, err
+}
+
+// sessionOf returns the session that a gateway states, or zero.
+func sessionOf(ctx context.Context) (d nhi.Digest) {
+	if values := metadata.ValueFromIncomingContext(ctx, sessionid.Metadata); len(values) > 0 {
+		copy(d[:], values[0])
+	}
+	return d
 }
 
 func conversationOf(req *cretov1.ReportUncheckedToolRequest) (d nhi.Digest) {

@@ -96,8 +96,8 @@ func (s *Selector) Follow(apply Apply) error {
 	return err
 }
 
-// chooseLocked returns the entries to serve, in the file's order. A name that the file lacks is not
-// served, so a removal needs no ledger. known is false if the ledger could not be read.
+// chooseLocked returns the entries to serve, in the file's order. known is false if the ledger
+// could not be read.
 func (s *Selector) chooseLocked(file *settings) (chosen []upstream.Entry, known bool) {
 	list, err := s.cfg.List()
 	if err != nil {
@@ -106,12 +106,27 @@ func (s *Selector) chooseLocked(file *settings) (chosen []upstream.Entry, known 
 	if list.Open {
 		return file.entries, true
 	}
+	return slices.DeleteFunc(named(list, file), func(e upstream.Entry) bool { return s.lacks(file, e) }), true
+}
+
+// named returns the ledger's entries for the names in a file, and then those that the file renames. Any
+// other name is not served, so a removal needs no ledger.
+func named(list upstream.List, file *settings) (entries []upstream.Entry) {
 	for _, own := range file.entries {
-		if e, ok := list.Get(own.Name); ok && (e.Target() == own || s.store.has(e.Target())) {
-			chosen = append(chosen, e.Target())
+		if e, ok := list.Get(own.Name); ok {
+			entries = append(entries, e.Target())
 		}
 	}
-	return chosen, true
+	for _, e := range list.Entries {
+		if list.Renames(e, file.entries) {
+			entries = append(entries, e.Target())
+		}
+	}
+	return entries
+}
+
+func (s *Selector) lacks(file *settings, e upstream.Entry) bool {
+	return !slices.Contains(file.entries, e) && !s.store.has(e)
 }
 
 // serveLocked applies some entries. With prune, it then deletes the copies that are no longer needed.
@@ -161,12 +176,9 @@ func (s *Selector) Unserved() (names []string) {
 	if err != nil {
 		return nil
 	}
-	for _, own := range s.file.entries {
-		e, ok := list.Get(own.Name)
-		lacks := e.Target() != own && !s.store.has(e.Target())
-		refused := slices.Contains(s.wanted, e.Target()) && !slices.Contains(s.served, e.Target())
-		if ok && (lacks || refused) {
-			names = append(names, own.Name)
+	for _, e := range named(list, s.file) {
+		if refused := slices.Contains(s.wanted, e) && !slices.Contains(s.served, e); refused || s.lacks(s.file, e) {
+			names = append(names, e.Name)
 		}
 	}
 	return names

@@ -176,3 +176,43 @@ func TestFormerRelays(t *testing.T) {
 		}
 	}
 }
+
+func TestOldNameIsServedUntilTheLedgerHasTheNewOne(t *testing.T) {
+	h := newHost(t)
+	h.name("old@one", "gone@two")
+	h.configure("old@one", "gone@two")
+	for _, name := range []string{"old", "gone", "new"} {
+		h.write(name+".key", name)
+	}
+	h.check(h.Load(h.apply))
+	h.configure("new@one")
+	h.check(h.Load(h.apply))
+	h.want("one=old")
+	h.name("new@one")
+	h.check(h.Follow(h.apply))
+	h.want("one=new")
+}
+
+func TestNewHostCopiesTheOldEntry(t *testing.T) {
+	old, joined := newHost(t), newHost(t)
+	for h, address := range map[*host]string{old: "test", joined: "live"} {
+		h.name("p@test")
+		h.configure("p@" + address)
+		h.write("p.key", address+"-key")
+		h.check(h.Load(h.apply))
+	}
+	joined.want()
+	missing := joined.Missing()
+	if !slices.Equal(missing, joined.list.Entries) || len(old.Missing()) > 0 {
+		t.Fatalf("got the missing entries %v and %v, want only the ledger's on the new host", missing, old.Missing())
+	}
+	own, _ := joined.Entries()
+	if _, err := joined.Export(own[0]); err == nil {
+		t.Error("a host gives away the key of an entry that it does not serve")
+	}
+	files, err := old.Export(missing[0])
+	old.check(err)
+	joined.check(joined.Import(missing[0], files))
+	joined.check(joined.Follow(joined.apply))
+	joined.want("test=test-key")
+}

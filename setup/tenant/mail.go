@@ -65,7 +65,7 @@ func (t *mailPlanner) planMail(ctx context.Context) ([]*planItem, error) {
 	}
 	if i < 0 || channels[i].Settings == nil || !channels[i].Settings.Equal(config.Settings) || known && last.File != item.file || t.restored {
 		item.add(func(ctx context.Context) error {
-			_, err := channel.Set(ctx, t.authority, spec.MailChannel, channel.Email, config)
+			_, err := channel.Set(ctx, t.authority, t.info.GetActiveLevel(), spec.MailChannel, channel.Email, config)
 			return err
 		}, "send mail from %s through %s", config.Settings.From, config.Settings.SMTP)
 	}

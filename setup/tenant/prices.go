@@ -81,8 +81,14 @@ func (t *pricePlanner) planPrices(ctx context.Context) ([]*planItem, error) {
 		if unedited && len(changes) == 0 { // an admin has only added prices
 			return nil, nil
 		}
-		// If the file went back, a new proposal must replace the one that still waits.
-		if len(changes) == 0 && (pending == nil || !slices.Equal(pending.GetSha256(), lastHash)) {
+		if len(changes) == 0 {
+			if pending != nil && slices.Equal(pending.GetSha256(), lastHash) { // the file went back
+				item.cluster = last.Cluster
+				item.add(func(ctx context.Context) error {
+					item.cluster = hex.EncodeToString(approved.GetSha256())
+					return t.withdrawPrices(ctx, book)
+				}, "withdraw the proposed prices, which the file no longer has")
+			}
 			return []*planItem{item}, nil
 		}
 		item.cluster = last.Cluster // a price that an admin set changes only with an approval
@@ -149,6 +155,15 @@ func (t *pricePlanner) publishPrices(ctx context.Context, item *planItem, book *
 	}
 	if err == nil && approve {
 		_, err = invoicing.SignBook(ctx, t.authority, kind.BookActivate, body)
+	}
+	return err
+}
+
+// withdrawPrices replaces the proposal that waits with one that has no text, which nobody is asked to approve.
+func (t *pricePlanner) withdrawPrices(ctx context.Context, unchanged *price.Book) error {
+	body, err := invoicing.BookBody(unchanged)
+	if err == nil {
+		_, err = invoicing.SignBook(ctx, t.authority, kind.BookPropose, body)
 	}
 	return err
 }

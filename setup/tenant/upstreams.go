@@ -49,6 +49,9 @@ func (t *upstreamPlanner) planRemovals(ctx context.Context) (items []*planItem, 
 				continue
 			}
 			item := &planItem{name: upstream.Label(e.Type, e.Name), always: true, exempt: adminkinds.Always}
+			if t.gate.twoAdmins && t.Emergency == "" && t.lists[entryType].Renames(e, file.Entries) {
+				item.exempt = 0 // it goes into the request that adds the new name
+			}
 			item.add(func(ctx context.Context) error {
 				return t.submit(ctx, upstream.KindRemove, &upstream.RemoveBody{Type: e.Type, Name: e.Name})
 			}, "stop serving %s", item.name)

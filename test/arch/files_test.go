@@ -20,7 +20,7 @@ var readsOwnFiles = strings.Fields(`
 	setup/create.go server/bundle/bundle.go server/bundle/redact.go
 	server/datadir/layout.go server/dev.go server/logkey.go
 	server/peers.go server/prove.go server/server.go server/transfer.go
-	consensus/verify.go access/agents/store.go gateway/accounting/spool.go
+	consensus/verify.go access/agents/store.go gateway/accounting/spool.go gateway/relayedfiles.go
 	internal/cgroups/cgroups.go oversight/hook/running.go
 	oversight/githook/install.go oversight/githook/runs.go oversight/githook/trace.go
 	oversight/toolcheck/keys.go sandbox/daemon/driver/cgroup.go

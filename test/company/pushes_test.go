@@ -57,7 +57,7 @@ func TestHiddenPushes(t *testing.T) {
 
 	request := find(t, run("git pf"), `Approval request (\d+)`)
 	wantRemote("Fix the cart")
-	wantText(t, ben.awaitMail(t, "git push --force-with-lease|tool.Bash").Body, request)
+	wantText(t, ben.awaitMail(t, "wants to force-push to main").Body, request)
 	wantText(t, ben.decide(t, request, "approve"), "git.example.com/shop", "discards 1 commit", "Fix the cart", "Start over")
 	run("git pf")
 	wantRemote("Start over")

@@ -9,12 +9,13 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/creto-systems/creto/oversight/sessionid"
 	"github.com/creto-systems/creto/test/internal/expect"
 	"github.com/creto-systems/creto/test/lane"
 )
 
 // TestUnobservedSessions: Ada force-pushes in two sessions without a hook, and one of them ends with that
-// call. Ben's session ends in the same way, but has the hook. An admin raises and removes their budget.
+// call, just before its gateway crashes. Ben's session ends in the same way, but has the hook. An admin raises and removes their budget.
 func TestUnobservedSessions(t *testing.T) {
 	lane.E2E(t)
 	c := startCompany(t, size{people: len(cast), teams: 2}, trustJobs(t))
@@ -40,13 +41,22 @@ func TestUnobservedSessions(t *testing.T) {
 	hookless := c.modelsAt(c.hosts[0], ada.token)
 	hookless.session = "one-turn"
 	hookless.claude(t, "Run: git push --force origin last-turn", tools, streamed).want(t, http.StatusOK, "tool_use")
-	hookless.session = "two-turns"
-	call := propose(hookless, "git push --force origin with-result")
-	hookless.claude(t, "", tools, object{"messages": []object{
-		{"role": "user", "content": "Push."},
-		{"role": "assistant", "content": []object{call}},
-		{"role": "user", "content": []object{{"type": "tool_result", "tool_use_id": call["id"], "content": "Done."}}},
-	}}).want(t, http.StatusForbidden, "tool_call_unchecked")
+	c.hosts[0].kill()
+	c.hosts[0].start(t)
+	c.hosts[0].awaitListener(t)
+	c.hosts[0].awaitGateway(t, c)
+
+	// One `creto run` is one session, also if its client starts another.
+	hookless.header = sessionid.Header + ": run"
+	for _, turn := range [][2]string{{"first", "ls"}, {"second", "git push --force origin with-result"}} {
+		hookless.session = turn[0]
+		call := propose(hookless, turn[1])
+		hookless.claude(t, "", tools, object{"messages": []object{
+			{"role": "user", "content": "Push."},
+			{"role": "assistant", "content": []object{call}},
+			{"role": "user", "content": []object{{"type": "tool_result", "tool_use_id": call["id"], "content": "Done."}}},
+		}}).want(t, http.StatusForbidden, "tool_call_unchecked")
+	}
 
 	c.admin.loginAs(t, "tenant-admin")
 	c.admin.change(t, "budget set "+ada.team+" 900000USD/month")
@@ -67,10 +77,12 @@ func TestUnobservedSessions(t *testing.T) {
 	printed := auditor.creto(t, "audit", "controls", "--out", "record")
 	t.Log(printed)
 	wantText(t, printed, "(no hook checked it: 2); "+sessions)
-	wantOnlyRows(t, auditor.path("record/escapes.csv"), "person cause arguments", "",
-		"ada@example.com|no-hook|git push --force origin with-result", "ada@example.com|no-hook|git push --force origin last-turn")
-	wantOnlyRows(t, auditor.path("record/gaps.csv"), "type person arguments", "^unchecked_call",
-		"unchecked_call|ada@example.com|git push --force origin with-result", "unchecked_call|ada@example.com|git push --force origin last-turn")
+	for _, name := range []string{"with-result", "last-turn"} { // their order depends on the restart
+		command := "git push --force origin " + name
+		wantOnlyRows(t, auditor.path("record/escapes.csv"), "person cause arguments", name, "ada@example.com|no-hook|"+command)
+		wantOnlyRows(t, auditor.path("record/gaps.csv"), "type person arguments", name, "unchecked_call|ada@example.com|"+command)
+	}
+	wantOnlyRows(t, auditor.path("record/gaps.csv"), "type person arguments", "hooked")
 	wantRows(t, auditor.path("record/changes.csv"), "author change",
 		`^platform-lead@example.com\|raised the budget of `+ada.team+` from .* to 900,?000.00 USD per month`,
 		`^platform-lead@example.com\|removed the budget of `+ada.team,

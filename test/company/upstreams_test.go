@@ -5,6 +5,8 @@ package company
 import (
 	"net/http"
 	"net/url"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -48,6 +50,7 @@ func TestUpstreams(t *testing.T) {
 	done.run(t, on, s.turnOn)
 	done.run(t, "the second admin rejects", s.reject, on)
 	done.run(t, confirmed, s.confirm, on)
+	done.run(t, "an old name works until the second admin confirms", s.rename, confirmed)
 	done.run(t, "a removal and a new key apply at once", s.atOnce, confirmed)
 	done.run(t, "the record", func(t *testing.T) { s.checkChanges(t, start) }, confirmed)
 }
@@ -124,6 +127,22 @@ func (s *upstreams) reject(t *testing.T) {
 		}
 	}
 	unchanged("while the request waits")
+
+	// Without its copies, a host has only the new entries, like one that joins now.
+	joined := s.hosts[0]
+	joined.stop(t)
+	copies, _ := filepath.Glob(joined.path("data/keys/served/provider-*"))
+	if len(copies) == 0 {
+		t.Fatal("the host has no copies")
+	}
+	for _, dir := range copies {
+		expect.NoError(t, os.RemoveAll(dir))
+	}
+	joined.start(t)
+	joined.awaitListener(t)
+	joined.awaitGateway(t, s.company)
+	expect.Until(t, "the host gets the old entry", func() bool { return s.modelsAt(joined, s.ada.token).gpt(t, "Hello.").status == http.StatusOK })
+	unchanged("after a host has joined")
 	s.deputy.browser.Post(t, page+"/reject", url.Values{})
 	unchanged("after the rejection")
 }
@@ -137,6 +156,7 @@ func (s *upstreams) confirm(t *testing.T) {
 	s.confirmSecond(t, page, reason, "payments", s.payments.URL, s.moved.URL)
 	expect.Until(t, "the hosts follow the ledger", func() bool { return s.hasStatus(t, "payments", http.StatusOK) && s.answeredBy(t, s.moved) })
 
+	s.deputy.awaitMail(t, `(?s)needs a second admin.*The change:.*Serve the provider or MCP server \W?payments`)
 	ben := s.people["ben"]
 	ben.signIn(t)
 	s.ada.signIn(t)
@@ -151,6 +171,20 @@ func (s *upstreams) confirm(t *testing.T) {
 		return slices.ContainsFunc(s.relay.Mails(), func(m smtp.Mail) bool {
 			return m.To == "<"+address("aude")+">" && strings.Contains(m.Body, "set the MCP server payments to") && strings.Contains(m.Body, "set the provider openai to")
 		})
+	})
+}
+
+func (s *upstreams) rename(t *testing.T) {
+	s.mail = s.relay // the last request has changed the channel
+	s.operator.edit(t, "name: payments,", "name: refunds,")
+	page, reason := s.request(t)
+	s.setupOverSSH(t, nothing)
+	if !s.hasStatus(t, "payments", http.StatusOK) || !s.hasStatus(t, "refunds", http.StatusNotFound) {
+		t.Error("while the request waits, a host does not serve only the old name")
+	}
+	s.confirmSecond(t, page, reason, "Stop serving", "refunds")
+	expect.Until(t, "the hosts serve only the new name", func() bool {
+		return s.hasStatus(t, "refunds", http.StatusOK) && s.hasStatus(t, "payments", http.StatusNotFound)
 	})
 }
 
@@ -175,10 +209,21 @@ func (s *upstreams) checkChanges(t *testing.T, start time.Time) {
 		address("deputy") + "|set the MCP server payments to " + s.payments.URL + "?api_key=[secret], with a second person for each call",
 		address("deputy") + "|set the provider openai to " + s.moved.URL,
 		"|removed the MCP server wiki",
+		address("deputy") + "|set the channel mail to send mail through " + s.relay.Addr,
 	} {
 		if !slices.ContainsFunc(changes, func(row string) bool { return strings.HasPrefix(row, want) }) {
 			t.Errorf("no change has %q:\n%s", want, strings.Join(changes, "\n"))
 		}
+	}
+	wantRows(t, s.auditor.path("record/changes.csv"), "author change",
+		`^`+address("deputy")+`\|rejected change request \d+, .* it would have set the channel mail to send mail through `+s.relay.Addr+`.*set the MCP server payments to `,
+		`confirmed change request \d+, .*; `+address("deputy")+` then rejected it`)
+	wantOnlyRows(t, s.auditor.path("record/changes.csv"), "change", "changed nothing")
+	t.Log(strings.Join(changes, "\n"))
+	s.auditor.write(t, "trust.txt", readFile(t, s.operator.path("cluster/trust.txt")))
+	for _, verdict := range []string{s.auditor.creto(t, "verify", "record", "--trust", "trust.txt"), s.auditor.runPythonVerifier(t, "--trust", "trust.txt", "record").stdout} {
+		wantText(t, verdict, "PASS")
+		wantNone(t, "the verdict", verdict, "URL of an MCP server")
 	}
 	wantOnlyRows(t, s.auditor.path("record/exceptions.csv"), "type", "")
 }

@@ -174,13 +174,23 @@ func (s *site) apply(path string) error {
 	return nil
 }
 
+// isRenamed reports whether the host has a name that the ledger lacks for the address of one that it has.
+func (s *site) isRenamed(old string) bool {
+	for name, e := range s.onHost {
+		if _, named := s.named[name]; !named && e.address == s.named[old].address {
+			return true
+		}
+	}
+	return false
+}
+
 // compareServed requires each server that both the host and the ledger have, at the ledger's address and
 // with that address's own key, and no other. The host must have forgotten the keys that neither names.
 func (s *site) compareServed() {
 	must(0, s.selector.Follow(s.apply))
 	maps.DeleteFunc(s.keys, func(at [2]string, _ string) bool {
 		own, listed := s.onHost[at[0]]
-		return !listed || at[1] != own.address && at[1] != s.named[at[0]].address
+		return !listed && !s.isRenamed(at[0]) || at[1] != own.address && at[1] != s.named[at[0]].address
 	})
 	for _, name := range serverNames {
 		var want hostEntry

@@ -141,7 +141,10 @@ func reloadKeepsRunningCalls(t *testing.T, s *scenario) {
 	config := withFallback(deployment("next", after, object{"model": provider.Small}))
 	config["wait"] = "59s"
 	g.configure(config)
+	records := func() int { return len(strings.Fields(s.run(t, "event", "list", "--kind", "upstream.record", "-q"))) }
+	atStart := records()
 	g.reload("success", 1)
+	equal(t, "a record at the start, and another of the reload", atStart > 0 && records() > atStart, true)
 	equal(t, "deployment", g.succeed(a, smart).Header.Get("Creto-Deployment"), "next")
 	g.fail(a, request{}, http.StatusNotFound, "model_not_found")
 

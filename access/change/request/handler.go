@@ -73,7 +73,7 @@ func (handler) Tables() []ledger.Table { return []ledger.Table{table, ledger.Tab
 
 func (h handler) Decide(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.Decision {
 	decoded, err := decode(ev.Event)
-	if err != nil {
+	if b, ok := decoded.(*CloseBody); err != nil || ok && b.hasSteps() && v.Active() < level.Unobserved {
 		return meter.Refuse(verify.OutcomeInvalid, "the body is invalid")
 	}
 	switch b := decoded.(type) {

@@ -72,7 +72,26 @@ type CloseBody struct {
 	Request uint64 `cbor:"1,keyasint"`
 	State   State  `cbor:"2,keyasint"`
 	By      nhi.ID `cbor:"3,keyasint,omitzero"` // the admin who rejected it
+
+	// From level.Unobserved, a rejection says what the request asked for, because its events are erased.
+	Steps    []Step `cbor:"4,keyasint,omitempty"`
+	Unlisted uint64 `cbor:"5,keyasint,omitzero"` // events that Steps does not cover
 }
+
+// Step describes an event of a rejected request. It has nothing that is erasable.
+type Step struct {
+	Kind    string `cbor:"1,keyasint"`
+	Subject nhi.ID `cbor:"2,keyasint,omitzero"`
+	Name    string `cbor:"3,keyasint,omitempty"`
+}
+
+// Limits of CloseBody.Steps.
+const (
+	MaxSteps    = 20
+	MaxStepName = 512 // bytes
+)
+
+func (b *CloseBody) hasSteps() bool { return len(b.Steps) > 0 || b.Unlisted > 0 }
 
 type body interface{ check() error }
 
@@ -100,6 +119,10 @@ func (*AcceptBody) check() error { return nil }
 func (b *CloseBody) check() error {
 	if !slices.Contains([]State{Done, Rejected, Withdrawn}, b.State) || b.By.IsZero() == (b.State == Rejected) {
 		return errors.New("a request can be closed as done, as withdrawn, or as rejected by an admin")
+	}
+	isLong := func(s Step) bool { return max(len(s.Kind), len(s.Name)) > MaxStepName }
+	if b.hasSteps() && b.State != Rejected || len(b.Steps) > MaxSteps || slices.ContainsFunc(b.Steps, isLong) {
+		return fmt.Errorf("only a rejection can list steps, and at most %d with names of up to %d bytes", MaxSteps, MaxStepName)
 	}
 	return nil
 }

@@ -3,13 +3,11 @@ package agent
 import (
 	"cmp"
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"net/http"
 	"os"
 	"path/filepath"
-	"sync"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -28,6 +26,7 @@ import (
 	"github.com/creto-systems/creto/oversight/hook"
 	"github.com/creto-systems/creto/oversight/origin"
 	"github.com/creto-systems/creto/oversight/policy"
+	"github.com/creto-systems/creto/oversight/sessionid"
 	"github.com/creto-systems/creto/oversight/toolcheck"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
@@ -65,6 +64,7 @@ func (o *runOptions) installHook(ctx context.Context, env *cmdenv.Env, command *
 			command.Env[name] = path
 		}
 	}
+	command.Env[sessionid.Variable] = launch.SessionID()
 	self, err := os.Executable()
 	if err == nil {
 		h := launch.Hook{Program: launch.ShortLived + shellword.Quote(self), Wait: o.wait, Served: o.servedHook(ctx, env, command)}
@@ -108,9 +108,6 @@ func (o *runOptions) startWithoutHook(ctx context.Context, env *cmdenv.Env, comm
 	return nil
 }
 
-// gapSession identifies the session of this process in its gaps.
-var gapSession = sync.OnceValue(rand.Text)
-
 // reportGap records a gap in supervision, also after an interrupt.
 func reportGap(ctx context.Context, env *cmdenv.Env, gapType, program string) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), gatewayTimeout)
@@ -121,7 +118,7 @@ func reportGap(ctx context.Context, env *cmdenv.Env, gapType, program string) er
 	}
 	defer cluster.Close()
 	_, err = cretov1.NewSupervisionServiceClient(cluster).ReportSupervisionGap(ctx, &cretov1.ReportSupervisionGapRequest{
-		Tenant: tenant[:], Type: gapType, Client: gap.CleanClient(program), Session: gapSession(),
+		Tenant: tenant[:], Type: gapType, Client: gap.CleanClient(program), Session: launch.SessionID(),
 	})
 	return err
 }
@@ -148,7 +145,7 @@ func (o *runOptions) servedHook(ctx context.Context, env *cmdenv.Env, command *l
 	startDir, _ := os.Getwd() // without it, each call's own directory is used
 	return &hook.Hook{
 		Client: hook.Claude, Wait: *cmp.Or(o.wait, new(hook.Claude.DefaultWait())),
-		StateDir: dir, StartDir: startDir, GatewayServers: command.Env[hook.GatewayVariable],
+		StateDir: dir, StartDir: startDir, GatewayServers: command.Env[hook.GatewayVariable], RunSession: launch.SessionID(),
 		Connect: func(context.Context) (*toolcheck.Checker, error) { return checker, nil },
 	}
 }

@@ -56,7 +56,7 @@ func serve(ctx context.Context, env *cmdenv.Env, o *serveOptions) error {
 	load := func() (*gateway.Config, error) {
 		config, err := gateway.LoadConfig(o.config)
 		if err == nil {
-			config.Listen = cmp.Or(o.listen, config.Listen)
+			config.Listen, config.RecordsProviders = cmp.Or(o.listen, config.Listen), true
 		}
 		return config, err
 	}

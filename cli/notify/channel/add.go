@@ -148,7 +148,11 @@ func (o *addOptions) run(ctx context.Context, env *cmdenv.Env, name string) (err
 		if added.Secret != "" {
 			w.BeforeSecondAdmin(signing.Note("Store the signing secret now. The channel works only after the second admin has confirmed: %s", added.Secret))
 		}
-		r, err := channel.Set(ctx, w, name, o.channelType, o.config)
+		active, err := channel.ActiveLevel(ctx, w.Client, w.Tenant())
+		if err != nil {
+			return err
+		}
+		r, err := channel.Set(ctx, w, active, name, o.channelType, o.config)
 		if err != nil {
 			return err
 		}

@@ -18,6 +18,7 @@ import (
 	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/oversight/githook"
 	"github.com/creto-systems/creto/oversight/hook"
+	"github.com/creto-systems/creto/oversight/sessionid"
 	"github.com/creto-systems/creto/oversight/toolcheck"
 )
 
@@ -125,6 +126,7 @@ func configure(env *cmdenv.Env, h *hook.Hook) (disconnect func(), _ error) {
 	}
 	h.Attended, h.GatewayServers, h.Stderr = env.Getenv(hook.AttendedVariable), env.Getenv(hook.GatewayVariable), env.Err
 	h.Conversation = env.Getenv(hook.ConversationVariable)
+	h.RunSession = env.Getenv(sessionid.Variable)
 	h.GitSession = githook.Session(env.Getenv(githook.SessionVariable))
 	h.Getenv = env.Getenv
 	var connection io.Closer

@@ -51,6 +51,8 @@ func factsOf(v ledger.View, leaf *verify.Leaf, payload []byte) (control.Chain, [
 		}
 	case control.KindUnchecked:
 		f = uncheckedFacts(bodyOf[control.UncheckedBody](payload), leaf.Payload)
+	case control.KindReject:
+		return control.Configuration, rejectionFacts(v, bodyOf[request.CloseBody](payload))
 	case control.KindRestored:
 		r := unmarshal[ledger.Restore](payload)
 		f = control.Facts{LostFrom: r.Cutoff, LostTo: r.Resumed}
@@ -163,7 +165,8 @@ func changeFacts(v ledger.View, leaf *verify.Leaf, payload []byte) *control.Fact
 		b := bodyOf[toolcatalog.Body](payload)
 		f.Subject, f.Name, f.Parameters = b.Agent, b.Name, toolcatalog.Sentence(v, b)
 	case outbox.KindSet:
-		f.Name = bodyOf[outbox.SetBody](payload).Name
+		b := bodyOf[outbox.SetBody](payload)
+		f.Name, f.State = b.Name, b.Relay
 	case outbox.KindRemove:
 		f.Name = bodyOf[outbox.RemoveBody](payload).Name
 	case request.KindAccept:
@@ -184,6 +187,9 @@ func changeFacts(v ledger.View, leaf *verify.Leaf, payload []byte) *control.Fact
 	case upstream.KindRecord:
 		b := bodyOf[upstream.RecordBody](payload)
 		f.Name, f.State = upstream.Noun(b.Type)+"s", b.Describe()
+		if b.Separate {
+			f.Subject = leaf.Agent
+		}
 	case workload.KindUnbind:
 		f.Name = bodyOf[workload.UnbindBody](payload).Name
 	case workload.KindStarters:

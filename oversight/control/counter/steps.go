@@ -75,3 +75,18 @@ func amountText(n uint64, meter string) string {
 	}
 	return strconv.FormatUint(n, 10) + " base units of " + meter
 }
+
+// rejectionFacts returns the link of a request's end, if an admin rejected the request.
+func rejectionFacts(v ledger.View, b *request.CloseBody) []linked {
+	if b.State != request.Rejected || v.Active() < level.Unobserved {
+		return nil
+	}
+	f := control.Facts{Actor: b.By, Name: strconv.FormatUint(b.Request, 10), Unlisted: b.Unlisted}
+	if r := request.Get(v, b.Request); r != nil {
+		f.Subject = r.Body.Sender
+	}
+	for _, s := range b.Steps {
+		f.Steps = append(f.Steps, control.Step(s))
+	}
+	return []linked{{Facts: f}}
+}

@@ -58,10 +58,9 @@ _LIMITS = (
     "that an action ran as it was approved, or where: its client reports both",
     "the members of groups that the identity provider has not reported",
 )
-_LIMITS_V2 = (
-    "that a call is harmless if neither the tenant's rules nor the built-in ones describe it, such as a script in a file",
-    "the gateways' own settings, such as the URL of an MCP server",
-)
+_HARMLESS_LIMIT = "that a call is harmless if neither the tenant's rules nor the built-in ones describe it, such as a script in a file"
+_SETTINGS_LIMIT = "the gateways' own settings, such as the URL of an MCP server"
+_SETTINGS_LIMIT_LEVEL_9 = "the servers of a separate MCP gateway, and the gateways' keys and models"
 
 
 def _damaged(detail: str) -> StepError:
@@ -114,6 +113,7 @@ class _Verifier(Prover):
         self.people: set[bytes] = set()  # of those sessions
         self.gap_argument_states: Counter[str] = Counter()
         self.two_admins = [False]  # whether that rule was on at the period's start, and after each switch
+        self.first_setting = 0  # the time of the tenant's first link of a setting
         self.warnings: list[str] = []
 
     def _read(self, size: int) -> bytes:
@@ -190,6 +190,8 @@ class _Verifier(Prover):
         for count in range(start.count, want.count):
             entry = self.read_frame(b"E")
             link = entry.link
+            if name not in ("requests", "escapes"):
+                self.first_setting = min(self.first_setting or link.time, link.time)
             if not empty and count == start.count:
                 require(link.time < self.header.begin, "the chain starts within the period, so its first events may be missing")
             fields = {1: link.index, 2: link.time, 3: link.kind, 5: link.facts}
@@ -323,12 +325,21 @@ class _Verifier(Prover):
             ("unobserved", "not checked: `creto verify` names the teams and agents whose calls did not have to reach it"),
         ]
 
+    def _setup_time(self) -> int:
+        """Return when the tenant got its first setting. Records from before level 9 assume the start of the log."""
+        return int(self.first_setting or self.header.end) if self.statement.counts_unobserved else 0
+
     def _admin_facts(self) -> list[tuple[str, str]]:
         """Say whether one admin was enough, and count the uses of the authority's key."""
-        if all(self.two_admins):
+        start = self._setup_time()
+        if start >= self.header.end:
+            rule = "the tenant was not set up yet in this period"
+        elif all(self.two_admins):
             rule = "a protected change needed two admins for the whole period"
         elif any(self.two_admins):
             rule = "one admin was enough for a part of the period; two-admins.csv has the times"
+        elif start > self.header.begin:
+            rule = f"one admin was enough since the tenant was set up at {format_time(start)}: the rule of two admins was off"
         else:
             rule = "one admin was enough for the whole period: the rule of two admins was off"
         uses = f"{self.key_uses} {'use' if self.key_uses == 1 else 'uses'} of the authority's key in place of two admins"
@@ -392,9 +403,10 @@ class _Verifier(Prover):
             causes = self.escapes.causes
             report.summary |= {"version": V2.number, "escapes": {"rows": causes.total()}, "escape_causes": dict(causes)}
             report.statement.append(f"it also has every dangerous call that reached the ledger and was allowed without a second person{exception}")
-            report.not_proved += _LIMITS_V2
+            has_addresses = self.statement.counts_unobserved and self.statement.unobserved_from <= self.header.begin
+            report.not_proved += [_HARMLESS_LIMIT, _SETTINGS_LIMIT_LEVEL_9 if has_addresses else _SETTINGS_LIMIT]
             report.summary |= {
-                "two_admins_periods": {"rows": len(self.two_admins)},
+                "two_admins_periods": {"rows": len(self.two_admins) if self._setup_time() < self.header.end else 0},
                 "one_admin_periods": {"rows": self.two_admins.count(False)},
                 "key_uses": {"rows": self.key_uses},
             }
