@@ -25,7 +25,7 @@ func AnnounceRequest(v ledger.View, r *changes.Request, at int64) []ledger.Write
 }
 
 // describeChange writes the mail and finds its recipients. There are none once the request has ended.
-// The mail has nothing that the sender wrote.
+// It has nothing that the sender wrote; see addWeakenings.
 func (n *notice) describeChange(state *approvalapi.State, e *endpoint, url string) {
 	e.Settings.To = nil // the channel's fixed recipients need not be admins
 	r := changes.Get(state.View, n.Message.Subject)

@@ -261,7 +261,7 @@ func (m *controlMail) author(kindName string, actor, operator nhi.ID) string {
 // stateChanges returns the batch's changes to whom the rule covers, by event.
 func (m *controlMail) stateChanges() map[uint64]stateChange {
 	changes := make(map[uint64]stateChange)
-	coverage := control.NewCoverage(m.name)
+	coverage := counter.NewCoverage(m.View, m.name)
 	var open stateChange
 	settle := func() {
 		if open.link == nil {

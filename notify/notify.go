@@ -14,6 +14,7 @@ import (
 	"slices"
 	"time"
 
+	changes "github.com/creto-systems/creto/access/change/request"
 	"github.com/creto-systems/creto/internal/redact"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/outbox"
@@ -21,6 +22,7 @@ import (
 	"github.com/creto-systems/creto/nhi/authz/roles"
 	"github.com/creto-systems/creto/notify/channel"
 	"github.com/creto-systems/creto/oversight/approvalapi"
+	"github.com/creto-systems/creto/oversight/control"
 	"github.com/creto-systems/creto/oversight/display"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
@@ -38,6 +40,8 @@ type Config struct {
 	Origin string
 	// Secret returns the cluster's secret, from which the console derives mailed invitations.
 	Secret func() []byte
+	// Weakenings returns what the control record would mark about a request that one admin has confirmed.
+	Weakenings func(context.Context, *approvalapi.State, *changes.Request) ([]control.Change, error)
 	// MayReadSettings reports whether the caller of an RPC may see addresses.
 	MayReadSettings func(context.Context) bool
 	Logger          *slog.Logger
@@ -121,6 +125,7 @@ func (s *Service) Send(ctx context.Context, d *outbox.Delivery) (report outbox.R
 			unusable = n.describeEscapes(state, e)
 		} else if d.Message.Topic == topicChange {
 			n.describeChange(state, e, s.cfg.Approvals.ChangeURL(d.Tenant, d.Message.Subject))
+			s.addWeakenings(ctx, state, n)
 		} else if d.Message.Topic == topicTools {
 			unusable = n.describeTools(state, e)
 		} else if d.Message.Topic == topicPrices {

@@ -25,7 +25,7 @@ func (s *Server) openChannels() error {
 	}
 	s.channels = notify.New(notify.Config{
 		Approvals: s.newApprovalService(), Commit: s.commitOutbox, Dialer: dialer, Origin: s.consoleOrigin(), Logger: s.log,
-		Log: s.ledger, Leading: s.raft.Leading, Secret: s.logKeys.Secret,
+		Log: s.ledger, Leading: s.raft.Leading, Secret: s.logKeys.Secret, Weakenings: s.requestWeakenings,
 		MayReadSettings: func(ctx context.Context) bool {
 			return allows(ctx, roles.EventAddenda) || allows(ctx, roles.ChangeRequest)
 		},

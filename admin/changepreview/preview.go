@@ -100,7 +100,7 @@ func (p *preview) run(ctx context.Context, events []change.Event) (err error) {
 		}
 	}
 	if last >= 0 || slices.ContainsFunc(events, func(e change.Event) bool { return counter.IsSetting(e.Kind) }) {
-		p.record.readStates(p.after, p.Now)
+		p.record.readStates(p.View, p.after, p.Now)
 	}
 	for i, e := range events {
 		decide := i <= last && (changesAccess(e.Kind) || slices.Contains(preparingKinds, e.Kind))

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/oversight/control"
 	"github.com/creto-systems/creto/oversight/control/counter"
@@ -29,12 +30,12 @@ func (r *record) nameOf(id nhi.ID) string {
 }
 
 // readStates finds whom the rule covers now.
-func (r *record) readStates(v *overlay, now int64) {
+func (r *record) readStates(before ledger.View, v *overlay, now int64) {
 	for writes := counter.EarlierStates(v, now); len(writes) > 0; writes = counter.EarlierStates(v, now) {
 		v.write(writes)
 	}
 	r.replaying = true
-	r.coverage = control.NewCoverage(r.nameOf)
+	r.coverage = counter.NewCoverage(before, r.nameOf)
 	var last *control.Link
 	counter.States(v, math.MaxUint64, func(l *control.Link, s *control.State) {
 		if last != nil && !last.SameEvent(l) {
@@ -88,6 +89,9 @@ func (r *record) describe(before ledger.View, links []ledger.Write, payload []by
 		case *control.State:
 			r.coverage.Add(&row.Link, facts)
 		case *control.Facts:
+			if r.coverage != nil && before.Active() >= level.TeamSplits {
+				r.coverage.AddSetting(&row.Link, facts)
+			}
 			if r.history == nil {
 				if err := r.readHistory(before); err != nil {
 					return c, err

@@ -3,7 +3,6 @@ package changereview
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -61,13 +60,7 @@ func (p *Plan) Review(ctx context.Context, state *approvalapi.State, by Reviewer
 	r.addErasures(ctx, d, events)
 	r.Unlisted = len(events) - len(r.Steps)
 
-	ctx, cancel := context.WithTimeout(ctx, previewTimeout)
-	defer cancel()
-	cfg := changepreview.Config{View: state.View, Kind: by.Kind, Name: d.ownName, Admin: by.Admin, Now: by.Now}
-	effects, err := changepreview.Run(ctx, cfg, p.Events)
-	if errors.Is(err, context.DeadlineExceeded) {
-		err = errors.New("the check took too long")
-	}
+	effects, err := d.preview(ctx, p.Events, by)
 	if err != nil {
 		r.Warnings = append(r.Warnings, fmt.Sprintf("This request may weaken the control or stop agents in ways that are not shown: %v.", err))
 	}

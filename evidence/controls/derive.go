@@ -104,6 +104,9 @@ func (d *deriver) addChange(e *control.Entry, f *control.Facts) error {
 	if l.Time >= d.to { // a later join
 		return nil
 	}
+	if d.newer != nil && d.files.level9 {
+		d.newer.coverage.AddSetting(l, f)
+	}
 	change, err := d.history.Add(l, f, e.Payload)
 	if err != nil || change.Text == "" {
 		return err

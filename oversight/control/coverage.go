@@ -54,11 +54,13 @@ type Coverage struct {
 	last   map[stateKey]*State
 	places map[nhi.ID]Move     // each agent's last
 	owners map[nhi.ID][]nhi.ID // all who have delegated to an agent; its owner comes first
+	roster roster
 
 	// Of the links since Settle.
 	change   Change
 	agents   []nhi.ID
 	movedAll bool // a team or an account has changed
+	rerouted bool // the sign-in rules have changed
 }
 
 type stateKey struct {
@@ -77,6 +79,7 @@ func (c *Coverage) Add(l *Link, s *State) {
 	if s.Authorizes() || s.Type == StepState {
 		return
 	}
+	c.roster.advance(l)
 	key := stateKey{s.Type, s.Subject, s.Name}
 	old := c.last[key]
 	c.last[key] = s
@@ -97,6 +100,7 @@ func (c *Coverage) Add(l *Link, s *State) {
 	case RetentionState:
 		c.describeRetention(old, s)
 	case SignInState:
+		c.rerouted = true
 		c.describeSignIn(old, s)
 	case GroupRolesState:
 		c.describeValues(old, s, "changed the reading roles of the group %s from %s to %s")
@@ -129,8 +133,9 @@ func (c *Coverage) Settle() (change Change, moves []Move) {
 		}
 	}
 	c.describeMoves(moves)
+	c.describeApprovers(moves)
 	change = c.change
-	c.change, c.agents, c.movedAll = Change{}, nil, false
+	c.change, c.agents, c.movedAll, c.rerouted = Change{}, nil, false, false
 	return change, moves
 }
 

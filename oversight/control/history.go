@@ -119,15 +119,7 @@ func (h *History) replace(kindName string, f *Facts) *Facts {
 }
 
 // Approvers lists the groups and people of a team's facts.
-func (h *History) Approvers(team *Facts) (approvers []string) {
-	for _, group := range team.Groups {
-		approvers = append(approvers, "group "+group)
-	}
-	for _, id := range team.People {
-		approvers = append(approvers, h.name(id))
-	}
-	return approvers
-}
+func (h *History) Approvers(team *Facts) []string { return approverNames(team, h.name) }
 
 var supervisionOrder = []string{callerteam.Off, callerteam.Record, callerteam.Enforce}
 

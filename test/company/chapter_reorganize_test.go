@@ -70,7 +70,7 @@ func reorganization(t *testing.T, c *company) {
 	by := address(admin.name)
 	wantOnlyRows(t, o.authority.path("reorganization/changes.csv"), "author change", "the team |the group payouts|gave the agent|managers",
 		by+"|renamed the team billing to revenue",
-		by+"|put the group payouts before billing",
+		by+"|widened the approvers of the people in both billing and payouts from group billing to group payouts; put the group payouts before billing",
 		by+"|gave the agent dunning of olga@example.com to otto@example.com",
 		by+" (with the authority's key)|set the managers of payouts to otto@example.com",
 		"the authority's key|kept the name of the team revenue")

@@ -5,6 +5,8 @@ import (
 	"slices"
 
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/level"
+	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/oversight/control"
 )
 
@@ -34,6 +36,16 @@ func Changes(v ledger.View, kinds []string, fn func(*control.Link, *control.Fact
 			fn(&row.Link, unmarshal[control.Facts](row.Facts))
 		}
 	}
+}
+
+// NewCoverage returns a coverage that has the tenant's settings, and still needs its States. Its work is
+// not bounded, so Apply must not call it.
+func NewCoverage(v ledger.View, name func(nhi.ID) string) *control.Coverage {
+	c := control.NewCoverage(name)
+	if v.Active() >= level.TeamSplits {
+		Changes(v, control.ApproverKinds, c.AddSetting)
+	}
+	return c
 }
 
 // States calls fn for each link of the chain control.States before an index. Its work is not bounded,
