@@ -113,6 +113,8 @@ func (c *Console) privateRoutes() {
 	c.private("POST /teams/order", changeTeams, orderPages{c}.saveTeamOrder)
 	c.private("POST /teams", changeTeams, budgets.saveTeam)
 	c.private("POST /teams/{account}", changeTeams, budgets.saveTeam)
+	c.private("GET /teams/{account}/split", changeTeams, budgets.splitTeamPage)
+	c.private("POST /teams/{account}/split", changeTeams, budgets.splitTeam)
 
 	c.private("GET /people", readPeople, c.peoplePage)
 	c.private("GET /people/{id}", signedIn, c.personPage) // another person's needs readPeople

@@ -175,7 +175,7 @@ func (c budgetPages) newTeamPage(r *request) error {
 	if err != nil {
 		return err
 	}
-	if form.OwnLogin { // without supervision, Creto would see nothing of the team
+	if form.NoProvider { // without supervision, Creto would see nothing of the team
 		form.Supervision = callerteam.Enforce
 	}
 	return c.render(r, "team", page{Title: "New team", Section: "teams", Data: teamPage{Form: form}})

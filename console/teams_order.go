@@ -12,6 +12,7 @@ import (
 	access "github.com/creto-systems/creto/access/kind"
 	"github.com/creto-systems/creto/access/signin"
 	"github.com/creto-systems/creto/access/signinrule"
+	"github.com/creto-systems/creto/admin/changereview"
 	teamplan "github.com/creto-systems/creto/admin/team"
 	"github.com/creto-systems/creto/meter"
 	"github.com/creto-systems/creto/meter/money"
@@ -19,6 +20,7 @@ import (
 	"github.com/creto-systems/creto/nhi/callerteam"
 	"github.com/creto-systems/creto/oversight"
 	"github.com/creto-systems/creto/oversight/approvalapi"
+	"github.com/creto-systems/creto/oversight/control"
 	"github.com/creto-systems/creto/oversight/kind"
 )
 
@@ -38,6 +40,7 @@ type teamOrder struct {
 	Moves         []teamMove
 	MaxGroups     int // beyond which a person's groups are not all known
 	Version       string
+	Review        teamReview
 
 	next *access.RulesBody
 }
@@ -119,8 +122,8 @@ func describeMoves(state *approvalapi.State, rules *access.RulesBody, moves map[
 	return list
 }
 
-func (c orderPages) addDifferences(r *request, o *teamOrder) error {
-	if len(o.Moves) == 0 {
+func (c *Console) addDifferences(r *request, moves []teamMove) error {
+	if len(moves) == 0 {
 		return nil
 	}
 	teams, err := teamplan.Read(r.Context(), c.policyCluster(r))
@@ -132,8 +135,8 @@ func (c orderPages) addDifferences(r *request, o *teamOrder) error {
 			ids, _ := meter.Path(state.View, account, nil) // the ledger has checked a rule's account
 			return ids
 		}
-		for i, m := range o.Moves {
-			o.Moves[i].Differs = teams.Differences(m.From.Group, m.To.Group, path)
+		for i, m := range moves {
+			moves[i].Differs = teams.Differences(m.From.Group, m.To.Group, path)
 		}
 		return nil
 	})
@@ -144,8 +147,17 @@ func (c orderPages) teamOrderPage(r *request) error {
 	if err != nil {
 		return err
 	}
-	if err := c.addDifferences(r, order); err != nil {
+	if err := c.addDifferences(r, order.Moves); err != nil {
 		return err
+	}
+	if order.Changes {
+		event, err := order.event()
+		if err != nil {
+			return err
+		}
+		if order.Review, err = c.reviewTeams(r, []change.Event{event}); err != nil {
+			return err
+		}
 	}
 	return c.render(r, "team_order", page{Title: "Order of teams", Section: "teams", Data: order})
 }
@@ -167,11 +179,11 @@ func (c orderPages) saveTeamOrder(r *request) error {
 		if n := order.Movers(); n > 0 {
 			p.Result["notice"] += fmt.Sprintf(" People who move at their next sign-in or refresh, within an hour: %d.", n)
 		}
-		body, err := access.Encode(order.next)
+		event, err := order.event()
 		if err != nil {
 			return err
 		}
-		return p.Submit(r.Context(), change.Event{Kind: access.Rules, Body: body})
+		return p.Submit(r.Context(), event)
 	})
 	if err != nil {
 		return err
@@ -179,9 +191,32 @@ func (c orderPages) saveTeamOrder(r *request) error {
 	return c.done(r, r.Path("/teams/order"), p.Result["notice"])
 }
 
+func (o *teamOrder) event() (change.Event, error) {
+	body, err := access.Encode(o.next)
+	return change.Event{Kind: access.Rules, Body: body}, err
+}
+
+// teamReview is what the control record would mark about a change of teams.
+type teamReview struct {
+	Weakenings []control.Change
+	Unchecked  string // why there can be more
+}
+
+func (c *Console) reviewTeams(r *request, events []change.Event) (review teamReview, err error) {
+	err = c.cfg.Approvals.Current(r.Context(), r.Tenant, func(state *approvalapi.State) (err error) {
+		if review.Weakenings, err = changereview.Weakenings(r.Context(), state, events, requestPages{c}.reviewer(r, r.Human)); err != nil {
+			review.Unchecked = err.Error()
+		}
+		return nil
+	})
+	return review, err
+}
+
 // Movers is the number of people who would move.
-func (o *teamOrder) Movers() (n int) {
-	for _, m := range o.Moves {
+func (o *teamOrder) Movers() int { return countMovers(o.Moves) }
+
+func countMovers(moves []teamMove) (n int) {
+	for _, m := range moves {
 		n += m.Count
 	}
 	return n

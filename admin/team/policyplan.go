@@ -53,6 +53,11 @@ func (t *Tenant) planPublication(ctx context.Context, next *policy.Source, share
 		next.Hard = t.withLists(next.Hard)
 		shared.lists = t.listChanges
 	}
+	if t.split != nil {
+		if err := t.split.extend(next); err != nil {
+			return nil, err
+		}
+	}
 	plan := &PolicyPlan{Kept: shared.kept}
 	if next.Hard == t.policy.Hard && next.Soft == t.policy.Soft && !shared.addedChain {
 		return plan, nil
@@ -94,7 +99,7 @@ func (t *Tenant) nextPolicy(file FileRules) (next *policy.Source, s *sharing, er
 			return nil, nil, err
 		}
 	}
-	hard, soft := sandboxRules(templates)
+	hard, soft := sandboxRules(templates, readSplits(splitRules(next.Hard)))
 	soft = append(soft, serverRules(file.SecondPerson)...)
 	next.Hard = s.replaceGenerated(next.Hard, hard)
 	next.Soft = s.replaceGenerated(s.adaptToRuns(next.Soft, len(templates) > 0), soft)

@@ -162,15 +162,16 @@ func join[T any](format, separator string, list []T) string {
 	return strings.Join(texts, separator)
 }
 
-// sandboxRules returns the hard and soft rules of some templates.
-func sandboxRules(templates []SandboxAccess) (hard, soft rules) {
+// sandboxRules returns the hard and soft rules of some templates. A team that was split from another
+// in the console is not in the set-up file, and has the templates of that team.
+func sandboxRules(templates []SandboxAccess, splits lineages) (hard, soft rules) {
 	const teamGroup, or = `Group::"team/%s"`, " ||\n  "
 	var names []string
 	var teams []nhi.ID
 	for _, a := range templates {
 		name := a.Template
 		names, teams = append(names, name), kind.Union(teams, a.Teams)
-		hard = append(hard, generatedRule("teams-"+name, teamsRule, name, join(teamGroup, ", ", a.Teams)))
+		hard = append(hard, generatedRule("teams-"+name, teamsRule, name, join(teamGroup, ", ", splits.expand(a.Teams))))
 		if len(a.Secrets) > 0 {
 			hard = append(hard, generatedRule("secrets-"+name, secretsRule, name, join("Resource::%q", ", ", a.Secrets)))
 		}
@@ -186,8 +187,13 @@ func sandboxRules(templates []SandboxAccess) (hard, soft rules) {
 			hard = append(hard, generatedRule("merge-"+name, mergeRule, name))
 		}
 	}
+	for _, s := range splits {
+		if teams = (lineages{s}).expand(teams); !slices.Contains(teams, s.to) {
+			teams = append(teams, s.to) // its origin has lost its sandboxes, but its own scope still allows them
+		}
+	}
 	if len(teams) > 0 { // their scope allows any template, including those that were set by hand
-		hard = append(hard, generatedRule("unlisted", unlistedRule, join(teamGroup, ", ", teams), join("%q", ", ", names)))
+		hard = append(hard, splits.annotate(generatedRule(unlistedName, unlistedRule, join(teamGroup, ", ", teams), join("%q", ", ", names))))
 	}
 	return hard, soft
 }

@@ -10,24 +10,64 @@ import (
 	meter "github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/callerteam"
+	"github.com/creto-systems/creto/oversight/kind"
 	"github.com/creto-systems/creto/oversight/policy"
 )
 
 // AccountType is the type of a team's account.
 const AccountType = "team"
 
-// Settings are the values of a team that depend on each other, as the set-up file or the console's
-// form has them.
+// Settings declare a team. The set-up file and the console's form both fill them. The YAML keys are
+// also the names of the form's fields, except that the form has two fields for the approvers.
 type Settings struct {
-	Group                string // its members join the team when they sign in
-	Budget, MemberBudget string
-	Supervision          string
-	OwnLogin             bool
+	Name         string     `yaml:"name"`
+	Group        string     `yaml:"group"` // its members join the team when they sign in
+	Budget       string     `yaml:"budget"`
+	MemberBudget string     `yaml:"member_budget"`
+	OwnLogin     bool       `yaml:"own_login"`
+	Supervision  string     `yaml:"supervision"`
+	Approvers    *Approvers `yaml:"approvers"` // nil means the team's own group
+	Managers     []string   `yaml:"managers"`  // names or IDs
+
+	Models        List  `yaml:"models"`
+	MCPServers    List  `yaml:"mcp_servers"`
+	OtherPrograms *bool `yaml:"other_programs"` // nil leaves it as it is
+}
+
+// Approvers are those who decide the requests of a team's agents.
+type Approvers struct {
+	Groups []string `yaml:"groups"`
+	People []string `yaml:"people"` // names or IDs
+}
+
+// List returns what the team is limited to.
+func (s Settings) List(l *Limit) List {
+	if l == Models {
+		return s.Models
+	}
+	return s.MCPServers
+}
+
+// Supervised reports whether the team's tool calls are checked at all.
+func (s Settings) Supervised() bool { return s.Supervision != callerteam.Off }
+
+// AllowsOtherPrograms reports whether OtherPrograms is set and true.
+func (s Settings) AllowsOtherPrograms() bool { return s.OtherPrograms != nil && *s.OtherPrograms }
+
+// Record returns the record for the settings, given the IDs of Approvers.People. The team's own groups
+// approve only if the settings name no approvers, and never in place of a person who was not found.
+func (s Settings) Record(people []nhi.ID, ownGroups ...string) Record {
+	r := NewRecord(s.Supervision, nil, nil, ownGroups...)
+	if s.Approvers != nil {
+		r = NewRecord(s.Supervision, s.Approvers.Groups, people)
+	}
+	r.OwnLogin, r.OtherPrograms = s.OwnLogin, s.AllowsOtherPrograms()
+	return r
 }
 
 // A Problem is a reason to refuse a team's settings.
 type Problem struct {
-	Key  string // in the set-up file and in the form
+	Key  string // in the set-up file
 	Text string
 }
 
@@ -46,6 +86,26 @@ func (s Settings) Check() (problems []Problem) {
 	}
 	if !callerteam.ValidSupervision(s.Supervision) {
 		refuse("supervision", "supervision must be off, record or enforce")
+	}
+	checkPeople := func(key string, people []string) {
+		if len(people) > kind.MaxManagers || slices.Contains(people, "") {
+			refuse(key, fmt.Sprintf("name at most %d people, each by name or ID", kind.MaxManagers))
+		}
+	}
+	checkPeople("managers", s.Managers)
+	if a := s.Approvers; a != nil {
+		if len(a.Groups)+len(a.People) == 0 {
+			refuse("approvers", "name groups or people, as in {groups: [leads]}, or remove this key to let the team's group approve")
+		}
+		if err := kind.CheckGroups(s.Record(nil).Groups); err != nil {
+			refuse("approvers.groups", err.Error())
+		}
+		checkPeople("approvers.people", a.People)
+	}
+	for _, l := range Limits {
+		if err := l.Check(s.List(l)); err != nil {
+			refuse(l.Key, err.Error())
+		}
 	}
 	return problems
 }

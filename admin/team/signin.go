@@ -23,10 +23,14 @@ type RuleEdit struct {
 	Alerts       bool // of MemberBudget
 }
 
+func errGroupTaken(group string) error {
+	return fmt.Errorf("the group %q already belongs to another sign-in rule; remove it from that team first", group)
+}
+
 // Apply changes the rule in place, or adds it at the end. It keeps the rule's other settings.
 func (e RuleEdit) Apply(rules *access.RulesBody) error {
 	if e.Group != e.OldGroup && rules.Find(e.Group) != nil {
-		return fmt.Errorf("the group %q already belongs to another sign-in rule; remove it from that team first", e.Group)
+		return errGroupTaken(e.Group)
 	}
 	own := rules.BudgetsOf(e.OldGroup)
 	if !e.KeepBudget {

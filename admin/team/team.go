@@ -1,6 +1,6 @@
-// Package team checks a team's settings, and plans changes to its account, budget, sign-in rule,
-// supervision, approvers and managers, and to the policy that the teams share. Setup and the console
-// both submit its plans.
+// Package team declares a team's Settings and checks them. It plans changes to a team's account, budget,
+// sign-in rule, supervision, approvers and managers, the split of a team, and the policy that the teams
+// share. Setup and the console both submit its plans.
 package team
 
 import (
@@ -19,7 +19,7 @@ import (
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
-// Record is a team's supervision and its approvers.
+// Record is a team's supervision and its approvers, as the ledger stores them.
 type Record struct {
 	Supervision string
 	Groups      []string // ascending
@@ -55,6 +55,7 @@ type Tenant struct {
 
 	lists       map[*Limit]map[nhi.ID]string // as published, with the changes of PlanList
 	listChanges []string
+	split       *lineage // that the next plan of the policy adds
 }
 
 // Read reads a tenant's teams, sign-in rules and policy.

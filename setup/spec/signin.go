@@ -41,7 +41,7 @@ func (f *File) SignInRules() *SignInRules {
 	for _, t := range f.Teams {
 		rule := SignInRule{
 			Group: t.Group, Team: t.Name, Scope: t.WithSandboxes(scope),
-			Supervised: t.Supervision != SupervisionOff, Alerts: true, NoBudget: t.Budget == "",
+			Supervised: t.Supervised(), Alerts: true, NoBudget: t.Budget == "",
 		}
 		if t.MemberBudget != "" {
 			rule.Budgets = []string{t.MemberBudget}

@@ -15,44 +15,20 @@ import (
 	"github.com/creto-systems/creto/meter/money"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/callerteam"
-	"github.com/creto-systems/creto/oversight/kind"
 	sandbox "github.com/creto-systems/creto/sandbox/kind"
 )
 
 // maxTeams follows from the sign-in rules, of which each team needs one.
 const maxTeams = accesskind.MaxRules
 
-// Team is an account with a budget, and the provider's group whose members use it.
+// Team is a team's settings, with the keys that the console's form lacks.
 type Team struct {
-	Name         string     `yaml:"name"`
-	Group        string     `yaml:"group"`
-	Budget       string     `yaml:"budget"`
-	MemberBudget string     `yaml:"member_budget"`
-	OwnLogin     bool       `yaml:"own_login"`   // Load sets it if the file has no providers
-	Supervision  string     `yaml:"supervision"` // Load sets the default
-	Approvers    *Approvers `yaml:"approvers"`   // nil means the team's own group
-	Managers     []string   `yaml:"managers"`    // names or IDs
-	Sandboxes    []string   `yaml:"sandboxes"`   // templates
-	Workloads    []Workload `yaml:"workloads"`
+	// Load sets the default supervision, and OwnLogin if the file has no providers.
+	team.Settings `yaml:",inline"`
 
-	Models        team.List `yaml:"models"`      // nil means all
-	MCPServers    team.List `yaml:"mcp_servers"` // nil means all
-	OtherPrograms *bool     `yaml:"other_programs"`
-	RenamedFrom   string    `yaml:"renamed_from"`
-}
-
-// List returns what the team is limited to.
-func (t *Team) List(l *team.Limit) team.List {
-	if l == team.Models {
-		return t.Models
-	}
-	return t.MCPServers
-}
-
-// Approvers are those who decide the requests of a team's agents.
-type Approvers struct {
-	Groups []string `yaml:"groups"`
-	People []string `yaml:"people"` // names or IDs
+	Sandboxes   []string   `yaml:"sandboxes"` // templates
+	Workloads   []Workload `yaml:"workloads"`
+	RenamedFrom string     `yaml:"renamed_from"`
 }
 
 // Values of Team.Supervision.
@@ -93,7 +69,8 @@ func (f *File) validateTeams() error {
 		t, key := &f.Teams[i], fmt.Sprintf("teams[%d].", i)
 		t.Supervision = cmp.Or(t.Supervision, SupervisionOff)
 		t.OwnLogin = t.OwnLogin || len(f.Providers) == 0
-		settings := team.Settings{Group: t.OwnGroup(), Budget: t.Budget, MemberBudget: t.MemberBudget, Supervision: t.Supervision, OwnLogin: t.OwnLogin}
+		settings := t.Settings
+		settings.Group = t.OwnGroup()
 		for _, p := range settings.Check() {
 			if p.Key == "budget" {
 				p.Text += "; write one such as 5000USD/month, or add own_login: true if the team has seats"
@@ -109,7 +86,7 @@ func (f *File) validateTeams() error {
 			f.Require(t.Group == "" || !slices.ContainsFunc(f.Teams[:i], func(o Team) bool { return o.Group == t.Group }), key+"group", "an earlier team has this group; use another"),
 			f.validateBudgets(key, t),
 			f.requireNoControl(key+"name", t.Name), f.requireNoControl(key+"group", t.Group),
-			f.validateNames(key+"managers", t.Managers), f.validateApprovers(key+"approvers", t.Approvers), f.validateLists(key, t),
+			f.requirePrintableNames(key, t), f.validateLists(key, t),
 			f.Require(t.RenamedFrom == "" || path.Base(t.RenamedFrom) != path.Base(t.Name), key+"renamed_from",
 				"write the team's earlier name; a team within another needs this key only if the part after the slash changes"))
 	}
@@ -139,10 +116,7 @@ func (f *File) validateBudgets(key string, t *Team) error {
 func (f *File) validateLists(key string, t *Team) error {
 	var errs []error
 	for _, l := range team.Limits {
-		invalid := l.Check(t.List(l))
-		errs = append(errs,
-			f.Require(invalid == nil, key+l.Key, "%v", invalid),
-			f.Require(!f.doc.IsEmpty(key+l.Key), key+l.Key, "list the team's %s, write [] for none, or remove this key to allow all", l.Noun))
+		errs = append(errs, f.Require(!f.doc.IsEmpty(key+l.Key), key+l.Key, "list the team's %s, write [] for none, or remove this key to allow all", l.Noun))
 	}
 	for i, name := range t.MCPServers {
 		// With node.mcp, another file defines the servers.
@@ -152,22 +126,10 @@ func (f *File) validateLists(key string, t *Team) error {
 	return errors.Join(errs...)
 }
 
-func (f *File) validateApprovers(key string, a *Approvers) error {
-	if a == nil {
-		return nil
-	}
-	badGroups := kind.CheckGroups(slices.Compact(slices.Sorted(slices.Values(a.Groups))))
-	return errors.Join(
-		f.Require(len(a.Groups)+len(a.People) > 0, key, "name groups or people, as in {groups: [leads]}, or remove this key to let the team's group approve"),
-		f.Require(badGroups == nil, key+".groups", "%v", badGroups),
-		f.requirePrintable(key+".groups", a.Groups), f.validateNames(key+".people", a.People))
-}
-
-func (f *File) validateNames(key string, people []string) error {
-	if err := f.requirePrintable(key, people); err != nil {
-		return err
-	}
-	return f.Require(len(people) <= kind.MaxManagers && !slices.Contains(people, ""), key, "name at most %d people, each by name or ID", kind.MaxManagers)
+func (f *File) requirePrintableNames(key string, t *Team) error {
+	approvers := cmp.Or(t.Approvers, new(team.Approvers))
+	return errors.Join(f.requirePrintable(key+"managers", t.Managers),
+		f.requirePrintable(key+"approvers.groups", approvers.Groups), f.requirePrintable(key+"approvers.people", approvers.People))
 }
 
 // checkTeams finds what the cluster would refuse.

@@ -78,13 +78,13 @@ func describeLogin(r team.Record) string {
 func (t *teamPlanner) planRecord(ctx context.Context, teams *team.Tenant, i int) (*planItem, error) {
 	file, key := t.File.Teams[i], fmt.Sprintf("teams[%d]", i)
 	account := t.teams.of(file.Name)
-	want, approvers := team.NewRecord(file.Supervision, nil, nil, file.OwnGroup()), []string{"group " + file.OwnGroup()}
-	if a := file.Approvers; a != nil { // a person who is missing must not leave the whole group to approve
+	want, approvers := file.Record(nil, file.OwnGroup()), []string{"group " + file.OwnGroup()}
+	if a := file.Approvers; a != nil {
 		people, found, err := t.findPeople(ctx, key+".approvers.people", a.People)
 		if err != nil {
 			return nil, err
 		}
-		want, approvers = team.NewRecord(file.Supervision, a.Groups, people), found
+		want, approvers = file.Record(people), found
 		for _, group := range a.Groups {
 			approvers = append(approvers, "group "+group)
 		}
@@ -95,7 +95,6 @@ func (t *teamPlanner) planRecord(ctx context.Context, teams *team.Tenant, i int)
 		}
 		return ""
 	})
-	want.OwnLogin = file.OwnLogin
 	stored, hasRecord := teams.Stored(account)
 	want.OtherPrograms = stored.OtherPrograms // see planOtherPrograms
 	item.file = describeRecord(want)
@@ -137,7 +136,7 @@ func (t *teamPlanner) planOtherPrograms(_ context.Context, teams *team.Tenant, i
 		}
 		return nil, nil
 	}
-	allowed := file.OtherPrograms != nil && *file.OtherPrograms
+	allowed := file.AllowsOtherPrograms()
 	text := "refuse other programs in %s"
 	if item.tightens = !allowed; allowed {
 		item.file, text = on, "let the people of %s run other programs, unsupervised"
