@@ -22,6 +22,7 @@ import (
 	"github.com/creto-systems/creto/nhi/authz/roles"
 	"github.com/creto-systems/creto/notify/channel"
 	"github.com/creto-systems/creto/oversight/approvalapi"
+	"github.com/creto-systems/creto/oversight/control"
 	"github.com/creto-systems/creto/oversight/display"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
@@ -41,6 +42,8 @@ type Config struct {
 	Secret func() []byte
 	// OutlineChange says what a change request does, for its second admin.
 	OutlineChange func(*approvalapi.State, *changes.Request) (sentences []string)
+	// Weakenings returns what the control record would mark about a request that one admin has confirmed.
+	Weakenings func(context.Context, *approvalapi.State, *changes.Request) ([]control.Change, error)
 	// MayReadSettings reports whether the caller of an RPC may see addresses.
 	MayReadSettings func(context.Context) bool
 	Logger          *slog.Logger
@@ -125,6 +128,7 @@ func (s *Service) Send(ctx context.Context, d *outbox.Delivery) (report outbox.R
 			unusable = n.describeEscapes(state, e)
 		} else if d.Message.Topic == topicChange {
 			n.describeChange(state, e, &s.cfg)
+			s.addWeakenings(ctx, state, n)
 		} else if d.Message.Topic == topicTools {
 			unusable = n.describeTools(state, e)
 		} else if d.Message.Topic == topicPrices {
