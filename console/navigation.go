@@ -47,6 +47,7 @@ var menu = []struct {
 	{"Organization", "Teams and people", []section{
 		{"teams", "Teams", readTeams},
 		{"people", "People", readPeople},
+		{"access", "Access", readAccess},
 	}},
 	{"Organization", "", []section{{"policy", "Policy", readPolicy}}},
 	{"Organization", "Audit", []section{

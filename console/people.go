@@ -188,6 +188,7 @@ type personView struct {
 	Holders []personEntry // who else can have the person's credentials; with only an ID and a name
 	MailsTo string        // the address to which the reader's invitation would go, if it is mailed
 	Erasure erasureOffer
+	Seen    []accessRow // the read tokens and API keys that they made; only for an admin
 
 	Agents                 []personAgent // at most maxPersonAgents
 	AgentCount, LiveAgents int
@@ -235,6 +236,11 @@ func (c *Console) personPage(r *request) error {
 	}
 	if err := c.addPersonAgents(r, &view); err != nil {
 		return err
+	}
+	if view.Rights.Admin {
+		if view.Seen, err = (accessPages{c}).seenBy(r, view.ID); err != nil {
+			return err
+		}
 	}
 	if view.Erasure, err = (erasurePages{c}).offer(r); err != nil {
 		return err

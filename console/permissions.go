@@ -34,6 +34,9 @@ var (
 	readSandbox  = reading("sandboxes", roles.SandboxRead, roles.ApprovalRead) // approvers open the runs that ask them
 	readSpend    = reading("spend", roles.MeterSplit)
 
+	// A member reads only some requests, and the list is about everybody.
+	readAccess = permission{task: "reading who has access", allows: func(s *session) bool { return s.Can(roles.ApprovalRead) }}
+
 	// A denial names its rule.
 	readDenials = permission{task: "reading denials", allows: func(s *session) bool {
 		return s.Can(roles.PolicyRead) || s.Roles.Has(roles.Member)

@@ -127,6 +127,9 @@ func (c *Console) privateRoutes() {
 	c.private("POST /people/{id}/erase", changePeople, c.editPerson(erasurePages{c}.erase))
 	c.private("POST /people/{id}/passkeys/revoke", changePeople, c.editPerson(c.revokePersonPasskey))
 
+	c.private("GET /access", readAccess, accessPages{c}.list)
+	c.private("POST /people/{id}/tokens", changePeople, c.editPerson(accessPages{c}.replaceToken))
+
 	c.private("GET /requests", confirmChanges, requestPages{c}.list)
 	c.private("GET /requests/{id}", confirmChanges, requestPages{c}.show)
 	c.private("POST /requests/{id}/confirm", confirmChanges, requestPages{c}.accept)

@@ -144,6 +144,12 @@ type partCursor struct {
 	matched bool // the next event matches
 }
 
+// LocalFrom returns the index from which a query needs no archive.
+func (s *Snapshot) LocalFrom(slot uint32) (index uint64, err error) {
+	defer store.Recover(&err)
+	return evictedTo(s.rows, slot), nil
+}
+
 // searchArchive returns nil if the query cannot select an evicted event.
 func (s *Snapshot) searchArchive(slot uint32, q *Query) *archiveSearch {
 	end := evictedTo(s.rows, slot)

@@ -125,7 +125,7 @@ func checkGrant(v View, signer, id *registry.Identity, next roles.Set) error {
 	return &registry.Error{Code: code, Hop: -1}
 }
 
-// checkTokenLife limits a tenant admin's read tokens, which outlast the admin's role.
+// checkTokenLife limits the lifetime of a tenant admin's read tokens.
 func checkTokenLife(signer *registry.Identity, b *ReadTokenBody, at int64) error {
 	if signer.Type != registry.Authority && (b.Expires == 0 || b.Expires-at > registry.MaxTokenLife) {
 		return &registry.Error{Code: registry.CodeTokenLife, Hop: -1}

@@ -625,7 +625,7 @@ func (a *apply) follow(ts *tenantState, in *incoming, d *Decision, index uint64)
 			return err
 		}
 	}
-	return nil
+	return a.revokeReadTokens(ts, d, index)
 }
 
 func (a *apply) bump(ts *tenantState, m EpochMask) {

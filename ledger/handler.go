@@ -125,6 +125,9 @@ type Decision struct {
 	EraseAddenda []uint64
 	// SetRoles replaces the roles of identities of the tenant. Only [DelegableRoles] are allowed.
 	SetRoles []RoleSetBody
+	// Deprovisioned are people whom their identity provider has removed. From level.AccessList, that revokes the
+	// read tokens that they made, as revoking them does.
+	Deprovisioned []nhi.ID
 	// Stale means that the verdict no longer applies. The event gets no leaf, the other fields are
 	// ignored, and the edge evaluates policy again. Use it only from level.ToolControl.
 	Stale bool

@@ -147,6 +147,9 @@ func (a announcer) gather(v ledger.View, leaf *verify.Leaf, payload []byte, d *l
 	ofChannel := leaf.Kind == outbox.KindSet || leaf.Kind == outbox.KindRemove
 	ofStatus := statusVerbs[leaf.Kind] != "" && changesOverseer(v, leaf, payload)
 	ofSubstitute := leaf.Kind == kind.Away && v.Active() >= level.Escapes && !eventBody[kind.AwayBody](payload).Substitute.IsZero()
+	if s := counter.ReadingState(v, leaf, payload); s != nil && s.NeedsMail() {
+		a.extendBatch(v, loadControlRow(v, leaf.Time), leaf, false, d)
+	}
 	if !ofChannel && !ofStatus && !ofSubstitute && !slices.Contains(announcedKinds, leaf.Kind) && !slices.Contains(upstream.KindNames, leaf.Kind) {
 		return
 	}

@@ -90,10 +90,14 @@ func (s *Server) gateTiles(tiles http.Handler) http.Handler {
 		name, _, _ := strings.Cut(path, "/")
 		if tenant, err := nhi.ParseID(name); private && err == nil {
 			_, token, _ := strings.Cut(r.Header.Get("Authorization"), " ")
-			if _, err := s.tokens.Authenticate(r.Context(), tenant, token); err != nil {
+			valid, err := s.tokens.Authenticate(r.Context(), tenant, token)
+			if err != nil {
 				w.Header().Set("Access-Control-Allow-Origin", "*")
 				credentialsUnavailable(w)
 				return
+			}
+			if !valid { // the handler does not know whether a token's maker may still read
+				r.Header.Del("Authorization")
 			}
 		}
 		tiles.ServeHTTP(w, r)

@@ -79,6 +79,8 @@ type wrapper struct {
 	largeAddendum func(ev *nhi.Event) nhi.Digest
 	// awaitBackup is nil without the backups setting.
 	awaitBackup backupwait.Waiter
+	// recordRead commits the leaf of a read of other people's tool calls, before they are sent.
+	recordRead func(ctx context.Context, c *call, tenant nhi.ID, r *toolRead) error
 	// record commits the leaf of an administrative act, before its handler is called.
 	record   func(ctx context.Context, c caller, method string, req any) error
 	stopping <-chan struct{} // closed when the server begins to end: streams end with it
@@ -311,7 +313,10 @@ func (s *callStream) RecvMsg(m any) error {
 	if err := s.wrapper.check(s.method, m); err != nil {
 		return err
 	}
-	if err := s.limitToOwner(m); err != nil || methods[s.method].act != actRecord {
+	if err := s.limitToOwner(m); err != nil {
+		return err
+	}
+	if err := s.noteToolRead(m); err != nil || methods[s.method].act != actRecord {
 		return err
 	}
 	return s.wrapper.record(s.ctx, s.call.caller, s.method, m)
@@ -350,16 +355,16 @@ func (s *callStream) maySend(m any) (bool, error) {
 	if s.viewer != nil && !s.viewer.Filter(s.ownerRequest, m) {
 		return false, nil
 	}
-	if s.request == nil {
-		return true, nil
-	}
-	if applied, now := s.wrapper.guard.applied(), time.Now(); applied != s.applied || now.Sub(s.checked) >= recheckInterval {
-		if err := s.again(); err != nil {
-			return false, err
+	if s.request != nil {
+		if applied, now := s.wrapper.guard.applied(), time.Now(); applied != s.applied || now.Sub(s.checked) >= recheckInterval {
+			if err := s.again(); err != nil {
+				return false, err
+			}
+			s.applied, s.checked = applied, now
 		}
-		s.applied, s.checked = applied, now
 	}
-	return true, nil
+	err := s.noteToolRead(m)
+	return err == nil, err
 }
 
 // again looks at the caller as if the call began now.

@@ -187,6 +187,7 @@ var methods = map[string]rule{
 
 	cretov1.ControlService_StateControlRecord_FullMethodName: of(roles.LedgerProof),
 	cretov1.ControlService_ReadControlRecord_FullMethodName:  of(roles.LedgerProof),
+	cretov1.ControlService_ListAccess_FullMethodName:         of(roles.ApprovalRead),
 
 	cretov1.ChangeService_RequestChange_FullMethodName:         of(roles.ChangeRequest),
 	cretov1.LargeChangeService_StoreChangeChunk_FullMethodName: of(roles.ChangeRequest),

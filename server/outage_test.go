@@ -312,6 +312,7 @@ func (c *cluster) outageCalls(i int) []outageCall {
 		{row: "ErasureService.PlanErasure", as: token, req: &cretov1.PlanErasureRequest{Tenant: tenant, Subject: tenant}},
 		{row: "ControlService.StateControlRecord", as: token, req: &cretov1.StateControlRecordRequest{Tenant: tenant}},
 		{row: "ControlService.ReadControlRecord", as: token, req: &cretov1.ReadControlRecordRequest{Tenant: tenant, ToTimeNs: 1}},
+		{row: "ControlService.ListAccess", as: token, req: &cretov1.ListAccessRequest{Tenant: tenant}},
 		{row: "ChangeService.RequestChange", as: token, req: &cretov1.RequestChangeRequest{Tenant: tenant}},
 		{row: "LargeChangeService.StoreChangeChunk", as: token, req: &cretov1.StoreChangeChunkRequest{Tenant: tenant}},
 		{row: "SetupService.ClaimSetupRun", as: token, req: &cretov1.ClaimSetupRunRequest{Tenant: tenant, Instance: make([]byte, 8)}},

@@ -86,7 +86,7 @@ func (s *Server) register() error {
 	s.usageBatches = s.newUsageBatches()
 	denials := &denials{log: s.log, total: s.metrics.denied}
 	wrap := func(local bool) *wrapper {
-		w := &wrapper{log: s.log, validate: validate, stopping: s.stopping, drains: s.drains, room: room, record: s.recordAct, largeAddendum: edgeState{s.ledger, s.views}.largeAddendum, limiter: s.limiter, denials: denials, tokenOf: s.tokens.LastTenant, reserve: s.edge.Reserve, calls: s.metrics.calls, guard: &guard{
+		w := &wrapper{log: s.log, validate: validate, stopping: s.stopping, drains: s.drains, room: room, record: s.recordAct, recordRead: readRecorder{s}.record, largeAddendum: edgeState{s.ledger, s.views}.largeAddendum, limiter: s.limiter, denials: denials, tokenOf: s.tokens.LastTenant, reserve: s.edge.Reserve, calls: s.metrics.calls, guard: &guard{
 			local: local, source: s.source, engine: engine, applied: s.ledger.AppliedIndex, admin: s.adminRoles, member: s.memberRoles,
 			token: s.tokenRoles, current: s.gate.Sync, serving: s.serving.Load,
 			voter:   func(id nhi.ID) bool { return s.isMember(id, registry.RoleVoter) },

@@ -126,9 +126,12 @@ func (t *Tokens) rolesOf(snap *ledger.Snapshot, tenant nhi.ID, token []byte, now
 	if _, digest, ok := ParseSessionToken(string(token)); ok {
 		return t.sessionRoles(snap, owner, digest, now)
 	}
+	if held != 0 {
+		return t.readTokenRoles(snap, owner, token)
+	}
 	_, id, ok := registry.ParseToken(string(token))
-	if held != 0 || !ok {
-		return held, nil
+	if !ok {
+		return 0, nil
 	}
 	agent, err := agentToken(snap, owner, id)
 	if errors.Is(err, registry.CodeUnknownToken) {

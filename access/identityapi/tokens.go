@@ -5,6 +5,7 @@ import (
 	"encoding/base64"
 
 	"github.com/creto-systems/creto/access/authn"
+	"github.com/creto-systems/creto/access/signin"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
@@ -68,6 +69,8 @@ func readTokenMessages(v ledger.View, now int64) (messages []*cretov1.ReadToken)
 		}
 		if t.Expires != 0 && now >= t.Expires {
 			m.Status = "expired"
+		} else if authn.ReadTokenRoles(v, t, signin.RolesOf) == 0 {
+			m.Status = "suspended"
 		}
 		messages = append(messages, m)
 	}

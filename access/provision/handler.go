@@ -126,6 +126,7 @@ func setUser(v ledger.View, ev *ledger.Event, at ledger.Stamp, b *kind.SCIMUserB
 	if v.Active() >= level.SCIMLinks && !b.Active && !b.Create && d.Outcome.Accepted() {
 		for _, id := range append(registry.Joined(env.View, b.Human), b.Human) {
 			signin.EndAccess(v, ev, at, id, &d)
+			d.Deprovisioned = append(d.Deprovisioned, id)
 		}
 	}
 	d.Writes = append(d.Writes, mark(key(userExternal, u.ExternalID[:], b.Human[:]), false))

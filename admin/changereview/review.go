@@ -72,6 +72,9 @@ func (p *Plan) Review(ctx context.Context, state *approvalapi.State, by Reviewer
 		r.Warnings = append(r.Warnings, fmt.Sprintf("This request may weaken the control or stop agents in ways that are not shown: %v.", err))
 	}
 	r.addChanges(either(cmp.Or(by.Reader, by.Admin) == by.Admin, "You", d.name(by.Admin)), effects.Changes)
+	if err := r.addLeavers(d, events); err != nil {
+		return nil, err
+	}
 	r.addStops("workload", len(effects.Workloads), func(i int) string { return quoted(effects.Workloads[i]) })
 	r.addStops("agent", len(effects.Agents), func(i int) string { return d.name(effects.Agents[i]) })
 	r.addBlocked(d, effects.Blocked)

@@ -98,7 +98,7 @@ var rules = []rule{
 	// Creto attaches nothing to these kinds.
 	{[]string{
 		"access.accept_agent", "access.disconnect", "access.end_login", "access.group_roles", "access.role_token", "access.rotate_tokens",
-		"access.scim_group", "access.scim_link", "access.scim_member", "access.sender_token", "access.sign_out", "access.token",
+		"access.read", "access.scim_group", "access.scim_link", "access.scim_member", "access.sender_token", "access.sign_out", "access.token",
 		"admin.archive.loss", "admin.erase.subject", "admin.erase.tenant", "admin.hold.release", "admin.hold.set", "admin.read_token.add",
 		"admin.read_token.remove", "admin.retention.set", "admin.role.set", "admin.tenant.delegate", "admin.tenant.member_default",
 		"admin.tenant.strict", "admin.tenant.two_admins",

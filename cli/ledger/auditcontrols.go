@@ -22,9 +22,9 @@ func newAuditControlsCmd(env *cmdenv.Env) *cobra.Command {
 	c := &cobra.Command{
 		Use: "controls", Short: "Write the record of what needed a second person",
 		Long: `Write report.html and CSV files about [--from, --to): which dangerous calls were allowed without a second
-person, what needed one and who decided, who was outside the rule, and what the rule said. Only calls
-that reach the ledger are included. The ledger counts these events, so creto verify detects a removed,
-added or edited row. The record's size does not depend on routine calls.`,
+person, what needed one and who decided, who was outside the rule, what the rule said, and who had
+access. Only calls that reach the ledger are included. The ledger counts these events, so creto verify
+detects a removed, added or edited row. The record's size does not depend on routine calls.`,
 		Example: `  creto audit controls --from 2026-10 --to 2026-11 --out october
   creto verify october --trust trust.txt`,
 		Args: cmdenv.NoArgs,

@@ -29,6 +29,10 @@ type Unobserved struct {
 // addState applies a link of the chain States.
 func (n *newer) addState(e *control.Entry, s *control.State) {
 	l := &e.Link
+	if s.IsAboutReading() {
+		n.addReading(l, s)
+		return
+	}
 	switch s.Type {
 	case control.OperatorState:
 		n.operators[l.Index] = s.Subject

@@ -55,6 +55,8 @@ type Summary struct {
 	KeyUses         *Table[Exception]   `json:"key_uses,omitempty"`
 	JoinedApprovals *Table[Exception]   `json:"joined_approvals,omitempty"`
 
+	Access *AccessSummary `json:"access,omitempty"` // from level 9
+
 	Files map[string]string `json:"files"` // SHA-256 of each derived file
 }
 
@@ -164,6 +166,9 @@ func (s *Summary) Lines() (lines []string) {
 		}
 		return g.From + ": " + g.Text
 	})
+	if s.Access != nil {
+		add("access", "%s; see %s", s.Access.Text(), AccessFile)
+	}
 	if s.Unenforced.Count > 0 {
 		add("rule off", "times in which a team's tool calls did not wait: %d", s.Unenforced.Count)
 	}

@@ -66,6 +66,7 @@ type verifier struct {
 	mayMask   bool
 	header    *control.Header
 	statement control.Statement
+	access    control.AccessList
 	selection control.Selection
 	derived   *deriver
 }
@@ -144,7 +145,8 @@ func (v *verifier) checkStatement() (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if _, err := container.CheckEntry(proof, leaf, nil, v.header.Statement); err != nil {
+	event, err := container.CheckEntry(proof, leaf, nil, v.header.Statement)
+	if err != nil {
 		return "", err
 	}
 	if leaf.Kind != v.version.StatementKind() {
@@ -163,6 +165,14 @@ func (v *verifier) checkStatement() (string, error) {
 	}
 	v.selection = control.Selection{Version: v.version, From: v.header.From, To: v.header.To}
 	v.derived = newDeriver(v.header, &v.statement, proof, leaf, v.create)
+	if v.statement.CountsUnobserved { // from level 9
+		if err := canon.Unmarshal(event.Body, &v.access); err != nil {
+			return "", container.Uninterpreted(err)
+		}
+	}
+	if v.access != (control.AccessList{}) {
+		v.derived.startAccess(v.access)
+	}
 	return fmt.Sprintf("leaf %d, in which the ledger stated its counts at %s", leaf.Index, timeText(leaf.Time)), nil
 }
 
@@ -261,6 +271,9 @@ func checkAddenda(e *control.Entry) error {
 }
 
 func (v *verifier) finish() (string, error) {
+	if err := v.checkAccess(); err != nil {
+		return "", err
+	}
 	if _, err := v.input.ReadByte(); !errors.Is(err, io.EOF) {
 		return "", errors.New("the file has more events than the ledger counted")
 	}

@@ -28,7 +28,7 @@ import (
 // withoutRule has the kinds that restrict nothing, that are only in the system log, whose effect has a
 // leaf of its own, or that are in the lists of usage, invoices and credit notes.
 const withoutRule = `
-access.agent access.connect access.profile access.role_token access.rotate_tokens access.scim_link
+access.agent access.connect access.profile access.read access.role_token access.rotate_tokens access.scim_link
 access.sender_token access.token admin.act admin.finalize admin.join_token.add admin.join_token.redeem
 admin.kek.rotate admin.log_key.add admin.log_key.retire admin.member admin.min_suite admin.node.add
 admin.node.remove admin.read_token.add admin.retention.terms admin.tenant.create admin.tenant.limits

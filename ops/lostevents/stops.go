@@ -25,7 +25,7 @@ const stopReason = "stopped before a restore"
 func isStop(kind string) bool {
 	switch kind {
 	case registry.KindRevokeLink, registry.KindTokenRevoke, registry.KindErase, ledger.KindEraseSubject, ledger.KindHoldSet, ledger.KindRoleSet,
-		ledger.KindReadTokenRemove, oversight.Stop, oversight.RevokePasskey, oversight.Cancel, oversight.Claim, workload.KindUnbind:
+		ledger.KindReadTokenRemove, ledger.KindReadTokenRevoked, oversight.Stop, oversight.RevokePasskey, oversight.Cancel, oversight.Claim, workload.KindUnbind:
 		return true
 	}
 	return changesStatus(kind)
@@ -60,6 +60,12 @@ func (c *change) setSteps(e *event) {
 		}
 	case ledger.KindRoleSet:
 		c.setRoleSteps(e)
+	case ledger.KindReadTokenRevoked:
+		var b ledger.ReadTokenRevokedBody
+		if canon.Unmarshal(e.encoded, &b) == nil {
+			c.Repeat = stepOf(ledger.KindReadTokenRemove, ledger.ReadTokenBody{Token: b.Token})
+			c.stop = c.Repeat
+		}
 	case ledger.KindHoldSet, ledger.KindEraseSubject, registry.KindErase:
 		c.Repeat = &restorereview.Step{Kind: kind, Body: e.encoded}
 		c.stop = c.Repeat

@@ -16,7 +16,7 @@ import (
 )
 
 // StatementKind is the event that a node signs to have the ledger state its chains. The body is an
-// empty map, and the detail is a Statement.
+// AccessList, and the detail is a Statement.
 const StatementKind = "control.statement"
 
 // Kinds of other packages that the record treats specially. Those packages link the ledger.

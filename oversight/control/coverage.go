@@ -77,6 +77,12 @@ func (c *Coverage) Add(l *Link, s *State) {
 	if s.Authorizes() || s.Type == StepState {
 		return
 	}
+	if s.IsAboutReading() {
+		if s.NeedsMail() {
+			c.change.add("", "%s", ReadingText(s, c.name))
+		}
+		return
+	}
 	key := stateKey{s.Type, s.Subject, s.Name}
 	old := c.last[key]
 	c.last[key] = s

@@ -43,7 +43,7 @@ type Name struct {
 	Name string `cbor:"2,keyasint"`
 }
 
-// Frame is a *Header, *Start, *Entry, *Name or *Renamed.
+// Frame is a *Header, *Start, *Entry, *Name, *Renamed or *Access.
 type Frame interface{ frameType() byte }
 
 func (*Header) frameType() byte { return 'H' }
@@ -64,7 +64,7 @@ func ReadFrame(r io.Reader) (Frame, error) {
 		return nil, err
 	}
 	var frame Frame
-	for _, f := range []Frame{new(Entry), new(Name), new(Start), new(Header), new(Renamed)} {
+	for _, f := range []Frame{new(Entry), new(Name), new(Start), new(Header), new(Renamed), new(Access)} {
 		if f.frameType() == prefix[0] {
 			frame = f
 		}

@@ -125,6 +125,7 @@ func (d *Domains) Kinds() []ledger.Kind {
 		counter.KeepEscapes(gap.Kinds()),
 		toolcatalog.Kinds(),
 		d.Outbox.Wrap(controlRecord),
+		counter.ReadKinds(),
 		setuprun.Kinds(),
 		upstream.Kinds(),
 		d.Outbox.Wrap(changeRequests),

@@ -81,6 +81,7 @@ var rightsTable = map[string]rightsRow{
 	"approval.unchecked":   {nobody, `{}`},
 	"supervision.gap":      {nobody, `{"agent":$SPARE,"type":"hook_missing"}`},
 	"supervision.tools":    {nobody, `{"name":"wiki","address":"https://wiki.example.com","server":$DIGEST,"agent":$SPARE,"tools":[{"name":"search","content":$DIGEST}]}`},
+	"access.read":          {nobody, `{"how":"search","reader":$SPARE}`},
 	"control.statement":    {nobody, `{}`},
 	"control.statement.v2": {nobody, `{}`},
 	"setup.operator":       {nobody, `{"human":$TEAM,"instance":"0102030405060708"}`},

@@ -112,7 +112,7 @@ func (h *handbook) leaver(t *testing.T) {
 	h.reportsKey = find(t, h.run(t, "creto agent revoke"), apiKey)
 	h.c.modelsAt(h.c.hosts[0], h.reportsKey).claude(t, "Hello.").wantAnswer(t)
 	wantText(t, h.c.admin.creto(t, "budget", "get", "engineering/reports"), "5.00")
-	h.run(t, "creto identity revoke")
+	h.run(t, "creto identity revoke", "api-key", "approver")
 	wantText(t, h.c.admin.creto(t, "identity", "show", h.people["analyst"].id), "revoked")
 }
 

@@ -425,9 +425,10 @@ func newIdentityShowCmd(env *cmdenv.Env) *cobra.Command {
 func newIdentityListCmd(env *cmdenv.Env) *cobra.Command {
 	var typ, registrar string
 	var limit uint32
+	var access bool
 	c := &cobra.Command{
-		Use: "list", Short: "List the tenant's identities", Args: cmdenv.NoArgs,
-		Example: "  creto identity list\n  creto identity list --type agent -q\n  creto identity list --registered-by helpdesk",
+		Use: "list", Short: "List the tenant's identities, or who has access", Long: accessListHelp, Args: cmdenv.NoArgs,
+		Example: "  creto identity list\n  creto identity list --type agent -q\n  creto identity list --registered-by helpdesk\n  creto identity list --access",
 		RunE: func(c *cobra.Command, _ []string) error {
 			var by []byte
 			if registrar != "" {
@@ -436,6 +437,9 @@ func newIdentityListCmd(env *cmdenv.Env) *cobra.Command {
 					return err
 				}
 				by = id[:]
+			}
+			if access {
+				return listAccess(c.Context(), env, by, limit)
 			}
 			return env.TenantCall(c.Context(), func(ctx context.Context, cl *creto.Client, tenant []byte) error {
 				rpc := cretov1.NewIdentityServiceClient(cl)
@@ -451,6 +455,8 @@ func newIdentityListCmd(env *cmdenv.Env) *cobra.Command {
 		},
 	}
 	c.Flags().StringVar(&typ, "type", "", "filter by type: human, agent, service or authority")
+	c.Flags().BoolVar(&access, "access", false, "list admins, approvers, tokens and grants, with maker and last use")
+	c.MarkFlagsMutuallyExclusive("access", "type")
 	c.Flags().StringVar(&registrar, "registered-by", "", "filter by the registrar or tenant admin who registered them")
 	c.Flags().Uint32Var(&limit, "limit", 0, "maximum number of rows (default: all)")
 	return c

@@ -116,6 +116,8 @@ Connection token (--identity)
 
 Read token (--role)
   Belongs to no identity, and makes the calls that its roles allow (see "creto role show").
+  It works only while its maker may read the same, and is revoked with them. Admins and auditors
+  get a mail about it.
 
 Sign the request (--as) as the tenant's authority, a tenant admin or a registrar. A registrar
 cannot create read tokens. Only the authority can allow an administrative action.`,

@@ -1,6 +1,7 @@
 package controlapi
 
 import (
+	"context"
 	"errors"
 	"fmt"
 
@@ -25,7 +26,8 @@ import (
 // pageBytes ends a response. Its last entry can add a megabyte of arguments.
 const pageBytes = 1 << 20
 
-// cursorFormat has the chain, the next position in it, and the selection's first and last request.
+// cursorFormat has the chain, the next position in it, and the selection's first and last request. The
+// access list counts as one more chain.
 const cursorFormat = "%d-%d-%d-%d"
 
 // page builds one response of ReadControlRecord.
@@ -33,6 +35,7 @@ type page struct {
 	state     *approvalapi.State
 	req       *cretov1.ReadControlRecordRequest
 	statement control.Statement
+	access    control.AccessList
 
 	chain     control.Chain
 	position  uint64
@@ -51,12 +54,16 @@ func newPage(state *approvalapi.State, req *cretov1.ReadControlRecordRequest) (*
 		return nil, status.Errorf(codes.NotFound, "event %d is not a %s", req.GetStatementIndex(), control.StatementKind)
 	}
 	p.selection.Version = p.statement.Version()
+	var err error
+	if p.access, err = statedList(leaf.Event); err != nil {
+		return nil, err
+	}
 	if req.GetCursor() == "" {
 		p.begin(control.Earlier)
 		return p, nil
 	}
-	_, err := fmt.Sscanf(req.GetCursor()+"\n", cursorFormat+"\n", &p.chain, &p.position, &p.selection.First, &p.selection.Last)
-	if err != nil || int(p.chain) >= len(p.statement.Heads) {
+	_, err = fmt.Sscanf(req.GetCursor()+"\n", cursorFormat+"\n", &p.chain, &p.position, &p.selection.First, &p.selection.Last)
+	if err != nil || int(p.chain) > len(p.statement.Heads) {
 		return nil, rpcarg.ErrCursor
 	}
 	return p, nil
@@ -78,9 +85,11 @@ func (p *page) begin(chain control.Chain) {
 }
 
 // fill adds frames, and returns the next cursor.
-func (p *page) fill() (string, error) {
+func (p *page) fill(ctx context.Context) (string, error) {
 	for len(p.frames) < pageBytes {
 		switch {
+		case int(p.chain) == len(p.statement.Heads):
+			return p.fillAccess(ctx)
 		case p.position < p.statement.Heads[p.chain].Count:
 			if err := p.add(counter.Get(p.state.View, p.chain, p.position)); err != nil {
 				return "", err
@@ -89,10 +98,14 @@ func (p *page) fill() (string, error) {
 		case int(p.chain)+1 < len(p.statement.Heads):
 			p.begin(p.chain + 1)
 		default:
-			return "", nil
+			p.chain, p.position = p.chain+1, 0
 		}
 	}
-	return fmt.Sprintf(cursorFormat, p.chain, p.position, p.selection.First, p.selection.Last), nil
+	return p.cursor(), nil
+}
+
+func (p *page) cursor() string {
+	return fmt.Sprintf(cursorFormat, p.chain, p.position, p.selection.First, p.selection.Last)
 }
 
 func (p *page) add(row *counter.Row) error {

@@ -6,7 +6,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"time"
+
+	"golang.org/x/time/rate"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/edge"
@@ -23,6 +28,12 @@ import (
 // from filling the log with statements.
 const maxStatementAge = time.Minute
 
+// These limit the statements that differ from the last one only in their access list, for the same reason.
+const (
+	listInterval = 2 * time.Second
+	listBurst    = 100
+)
+
 // Service implements cretov1.ControlServiceServer.
 type Service struct {
 	cretov1.UnsafeControlServiceServer
@@ -31,6 +42,9 @@ type Service struct {
 	// Submit commits an event that this node signs.
 	Submit func(ctx context.Context, tenant nhi.ID, kind string, body []byte, addenda []nhi.Addendum) (edge.Result, error)
 	Now    func() int64 // the ledger's clock, in Unix nanoseconds
+
+	once  sync.Once
+	lists *rate.Limiter
 }
 
 // version is that of every new statement.
@@ -39,12 +53,18 @@ const version = control.V2
 // StateControlRecord implements cretov1.ControlServiceServer.
 func (s *Service) StateControlRecord(ctx context.Context, req *cretov1.StateControlRecordRequest) (*cretov1.StateControlRecordResponse, error) {
 	tenant := nhi.ID(req.GetTenant())
-	resp, err := s.lastStatement(ctx, tenant, req)
-	if resp != nil || err != nil {
-		return resp, err
+	last, err := s.lastStatement(ctx, tenant, req)
+	if last.reusable != nil || err != nil {
+		return last.reusable, err
+	}
+	if last.sameCounts {
+		s.once.Do(func() { s.lists = rate.NewLimiter(rate.Every(listInterval), listBurst) })
+		if err := s.lists.Wait(ctx); err != nil {
+			return nil, status.Error(codes.ResourceExhausted, "too many control records for different periods; retry in a minute")
+		}
 	}
 	for {
-		r, err := s.Submit(ctx, tenant, version.StatementKind(), canon.MustMarshal(struct{}{}), nil)
+		r, err := s.Submit(ctx, tenant, version.StatementKind(), canon.MustMarshal(last.list), nil)
 		if err != nil {
 			return nil, err
 		}
@@ -58,28 +78,44 @@ func (s *Service) StateControlRecord(ctx context.Context, req *cretov1.StateCont
 	}
 }
 
-// lastStatement returns the last statement if that is as good as a new one.
-func (s *Service) lastStatement(ctx context.Context, tenant nhi.ID, req *cretov1.StateControlRecordRequest) (resp *cretov1.StateControlRecordResponse, err error) {
-	err = s.Approvals.Current(ctx, tenant, func(state *approvalapi.State) error {
+// comparison is how the last statement compares with the one that a request needs.
+type comparison struct {
+	reusable   *cretov1.StateControlRecordResponse // nil unless it is as good as a new one
+	sameCounts bool
+	list       control.AccessList // that the request needs
+}
+
+func (s *Service) lastStatement(ctx context.Context, tenant nhi.ID, req *cretov1.StateControlRecordRequest) (c comparison, err error) {
+	err = s.Approvals.Current(ctx, tenant, func(state *approvalapi.State) (err error) {
+		if c.list, err = s.listAt(ctx, state, req.GetToTimeNs()); err != nil {
+			return err
+		}
 		query := ledger.Query{Kind: version.StatementKind(), Outcome: new(verify.OutcomeAccepted), NewestFirst: true, Limit: 1}
 		page, err := state.Log().List(state.Tenant().Slot, query)
 		if err != nil || len(page.Events) == 0 {
 			return err
 		}
 		last, current := page.Events[0], counter.Current(state.View, version)
+		stated, err := statedList(last.Payload)
+		if err != nil {
+			return err
+		}
 		needed := s.Now() - int64(maxStatementAge)
 		if from := req.GetFromTimeNs(); from < s.Now() {
 			needed = max(needed, from+1)
 		}
+		sameTime := last.Leaf.Time-stated.At < int64(listInterval) // its list was also that of "now"
 		if to := req.GetToTimeNs(); to != 0 && to <= s.Now() {
-			needed = to
+			needed, sameTime = to, stated.At == c.list.At
 		}
-		if !current.Partial && last.Leaf.Time >= needed && bytes.Equal(last.Detail, canon.MustMarshal(current)) {
-			resp = &cretov1.StateControlRecordResponse{Index: last.Index, TimeNs: last.Leaf.Time, Statement: last.Detail, Version: uint32(version)}
+		sameList := stated == c.list || sameTime && stated.Digest == c.list.Digest
+		c.sameCounts = !current.Partial && bytes.Equal(last.Detail, canon.MustMarshal(current))
+		if c.sameCounts && sameList && last.Leaf.Time >= needed {
+			c.reusable = &cretov1.StateControlRecordResponse{Index: last.Index, TimeNs: last.Leaf.Time, Statement: last.Detail, Version: uint32(version)}
 		}
 		return nil
 	})
-	return resp, err
+	return c, err
 }
 
 // ReadControlRecord implements cretov1.ControlServiceServer.
@@ -92,7 +128,7 @@ func (s *Service) ReadControlRecord(ctx context.Context, req *cretov1.ReadContro
 		if err != nil {
 			return err
 		}
-		resp.NextCursor, err = p.fill()
+		resp.NextCursor, err = p.fill(ctx)
 		resp.Frames = p.frames
 		return err
 	})

@@ -324,11 +324,269 @@ func (x *ReadControlRecordResponse) GetNextCursor() string {
 	return ""
 }
 
+type ListAccessRequest struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Tenant []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	// 0 means 1,000.
+	PageSize uint32 `protobuf:"varint,2,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
+	// From the previous response. All pages show the time of the first.
+	Cursor        string `protobuf:"bytes,3,opt,name=cursor,proto3" json:"cursor,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListAccessRequest) Reset() {
+	*x = ListAccessRequest{}
+	mi := &file_creto_v1_control_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListAccessRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListAccessRequest) ProtoMessage() {}
+
+func (x *ListAccessRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_control_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListAccessRequest.ProtoReflect.Descriptor instead.
+func (*ListAccessRequest) Descriptor() ([]byte, []int) {
+	return file_creto_v1_control_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *ListAccessRequest) GetTenant() []byte {
+	if x != nil {
+		return x.Tenant
+	}
+	return nil
+}
+
+func (x *ListAccessRequest) GetPageSize() uint32 {
+	if x != nil {
+		return x.PageSize
+	}
+	return 0
+}
+
+func (x *ListAccessRequest) GetCursor() string {
+	if x != nil {
+		return x.Cursor
+	}
+	return ""
+}
+
+type ListAccessResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Sorted by type, and then the oldest first.
+	Entries []*AccessEntry `protobuf:"bytes,1,rep,name=entries,proto3" json:"entries,omitempty"`
+	// Empty on the last page.
+	NextCursor    string    `protobuf:"bytes,2,opt,name=next_cursor,json=nextCursor,proto3" json:"next_cursor,omitempty"`
+	Read          *ReadInfo `protobuf:"bytes,3,opt,name=read,proto3" json:"read,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListAccessResponse) Reset() {
+	*x = ListAccessResponse{}
+	mi := &file_creto_v1_control_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListAccessResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListAccessResponse) ProtoMessage() {}
+
+func (x *ListAccessResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_control_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListAccessResponse.ProtoReflect.Descriptor instead.
+func (*ListAccessResponse) Descriptor() ([]byte, []int) {
+	return file_creto_v1_control_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *ListAccessResponse) GetEntries() []*AccessEntry {
+	if x != nil {
+		return x.Entries
+	}
+	return nil
+}
+
+func (x *ListAccessResponse) GetNextCursor() string {
+	if x != nil {
+		return x.NextCursor
+	}
+	return ""
+}
+
+func (x *ListAccessResponse) GetRead() *ReadInfo {
+	if x != nil {
+		return x.Read
+	}
+	return nil
+}
+
+type AccessEntry struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// admin, approver, read-token, api-key or always-grant.
+	Type string `protobuf:"bytes,1,opt,name=type,proto3" json:"type,omitempty"`
+	// active, suspended or limited.
+	Status string `protobuf:"bytes,2,opt,name=status,proto3" json:"status,omitempty"`
+	// The person or agent. Empty for a read token.
+	Holder []byte `protobuf:"bytes,3,opt,name=holder,proto3" json:"holder,omitempty"`
+	// A token's SHA-256 in hexadecimal, or a grant's number.
+	Id string `protobuf:"bytes,4,opt,name=id,proto3" json:"id,omitempty"`
+	// The roles, the approver's seat, the event kinds or the tool.
+	Detail string `protobuf:"bytes,5,opt,name=detail,proto3" json:"detail,omitempty"`
+	// The account of an approver's team.
+	Team []byte `protobuf:"bytes,6,opt,name=team,proto3" json:"team,omitempty"`
+	// Who signed or confirmed the event that gave the access.
+	Maker  []byte `protobuf:"bytes,7,opt,name=maker,proto3" json:"maker,omitempty"`
+	MadeNs int64  `protobuf:"varint,8,opt,name=made_ns,json=madeNs,proto3" json:"made_ns,omitempty"`
+	// Log index of that event.
+	Index uint64 `protobuf:"varint,9,opt,name=index,proto3" json:"index,omitempty"`
+	// 0 if it never expires.
+	ExpiresNs int64 `protobuf:"varint,10,opt,name=expires_ns,json=expiresNs,proto3" json:"expires_ns,omitempty"`
+	// Start of the UTC day of the last recorded use. 0 means unknown, because not every use is recorded.
+	LastUseDayNs  int64 `protobuf:"varint,11,opt,name=last_use_day_ns,json=lastUseDayNs,proto3" json:"last_use_day_ns,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AccessEntry) Reset() {
+	*x = AccessEntry{}
+	mi := &file_creto_v1_control_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AccessEntry) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AccessEntry) ProtoMessage() {}
+
+func (x *AccessEntry) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_control_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AccessEntry.ProtoReflect.Descriptor instead.
+func (*AccessEntry) Descriptor() ([]byte, []int) {
+	return file_creto_v1_control_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *AccessEntry) GetType() string {
+	if x != nil {
+		return x.Type
+	}
+	return ""
+}
+
+func (x *AccessEntry) GetStatus() string {
+	if x != nil {
+		return x.Status
+	}
+	return ""
+}
+
+func (x *AccessEntry) GetHolder() []byte {
+	if x != nil {
+		return x.Holder
+	}
+	return nil
+}
+
+func (x *AccessEntry) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *AccessEntry) GetDetail() string {
+	if x != nil {
+		return x.Detail
+	}
+	return ""
+}
+
+func (x *AccessEntry) GetTeam() []byte {
+	if x != nil {
+		return x.Team
+	}
+	return nil
+}
+
+func (x *AccessEntry) GetMaker() []byte {
+	if x != nil {
+		return x.Maker
+	}
+	return nil
+}
+
+func (x *AccessEntry) GetMadeNs() int64 {
+	if x != nil {
+		return x.MadeNs
+	}
+	return 0
+}
+
+func (x *AccessEntry) GetIndex() uint64 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
+func (x *AccessEntry) GetExpiresNs() int64 {
+	if x != nil {
+		return x.ExpiresNs
+	}
+	return 0
+}
+
+func (x *AccessEntry) GetLastUseDayNs() int64 {
+	if x != nil {
+		return x.LastUseDayNs
+	}
+	return 0
+}
+
 var File_creto_v1_control_proto protoreflect.FileDescriptor
 
 const file_creto_v1_control_proto_rawDesc = "" +
 	"\n" +
-	"\x16creto/v1/control.proto\x12\bcreto.v1\x1a\x1bbuf/validate/validate.proto\"\xa6\x01\n" +
+	"\x16creto/v1/control.proto\x12\bcreto.v1\x1a\x1bbuf/validate/validate.proto\x1a\x15creto/v1/common.proto\"\xa6\x01\n" +
 	"\x19StateControlRecordRequest\x12\x1f\n" +
 	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12%\n" +
 	"\n" +
@@ -357,10 +615,35 @@ const file_creto_v1_control_proto_rawDesc = "" +
 	"\x19ReadControlRecordResponse\x12\x16\n" +
 	"\x06frames\x18\x01 \x01(\fR\x06frames\x12\x1f\n" +
 	"\vnext_cursor\x18\x02 \x01(\tR\n" +
-	"nextCursor2\xcf\x01\n" +
+	"nextCursor\"}\n" +
+	"\x11ListAccessRequest\x12\x1f\n" +
+	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12%\n" +
+	"\tpage_size\x18\x02 \x01(\rB\b\xbaH\x05*\x03\x18\xe8\aR\bpageSize\x12 \n" +
+	"\x06cursor\x18\x03 \x01(\tB\b\xbaH\x05r\x03\x18\x80\x01R\x06cursor\"\x8e\x01\n" +
+	"\x12ListAccessResponse\x12/\n" +
+	"\aentries\x18\x01 \x03(\v2\x15.creto.v1.AccessEntryR\aentries\x12\x1f\n" +
+	"\vnext_cursor\x18\x02 \x01(\tR\n" +
+	"nextCursor\x12&\n" +
+	"\x04read\x18\x03 \x01(\v2\x12.creto.v1.ReadInfoR\x04read\"\x98\x02\n" +
+	"\vAccessEntry\x12\x12\n" +
+	"\x04type\x18\x01 \x01(\tR\x04type\x12\x16\n" +
+	"\x06status\x18\x02 \x01(\tR\x06status\x12\x16\n" +
+	"\x06holder\x18\x03 \x01(\fR\x06holder\x12\x0e\n" +
+	"\x02id\x18\x04 \x01(\tR\x02id\x12\x16\n" +
+	"\x06detail\x18\x05 \x01(\tR\x06detail\x12\x12\n" +
+	"\x04team\x18\x06 \x01(\fR\x04team\x12\x14\n" +
+	"\x05maker\x18\a \x01(\fR\x05maker\x12\x17\n" +
+	"\amade_ns\x18\b \x01(\x03R\x06madeNs\x12\x14\n" +
+	"\x05index\x18\t \x01(\x04R\x05index\x12\x1d\n" +
+	"\n" +
+	"expires_ns\x18\n" +
+	" \x01(\x03R\texpiresNs\x12%\n" +
+	"\x0flast_use_day_ns\x18\v \x01(\x03R\flastUseDayNs2\x98\x02\n" +
 	"\x0eControlService\x12_\n" +
 	"\x12StateControlRecord\x12#.creto.v1.StateControlRecordRequest\x1a$.creto.v1.StateControlRecordResponse\x12\\\n" +
-	"\x11ReadControlRecord\x12\".creto.v1.ReadControlRecordRequest\x1a#.creto.v1.ReadControlRecordResponseB7Z5github.com/creto-systems/creto/proto/creto/v1;cretov1b\x06proto3"
+	"\x11ReadControlRecord\x12\".creto.v1.ReadControlRecordRequest\x1a#.creto.v1.ReadControlRecordResponse\x12G\n" +
+	"\n" +
+	"ListAccess\x12\x1b.creto.v1.ListAccessRequest\x1a\x1c.creto.v1.ListAccessResponseB7Z5github.com/creto-systems/creto/proto/creto/v1;cretov1b\x06proto3"
 
 var (
 	file_creto_v1_control_proto_rawDescOnce sync.Once
@@ -374,23 +657,31 @@ func file_creto_v1_control_proto_rawDescGZIP() []byte {
 	return file_creto_v1_control_proto_rawDescData
 }
 
-var file_creto_v1_control_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
+var file_creto_v1_control_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
 var file_creto_v1_control_proto_goTypes = []any{
 	(*StateControlRecordRequest)(nil),  // 0: creto.v1.StateControlRecordRequest
 	(*StateControlRecordResponse)(nil), // 1: creto.v1.StateControlRecordResponse
 	(*ReadControlRecordRequest)(nil),   // 2: creto.v1.ReadControlRecordRequest
 	(*ReadControlRecordResponse)(nil),  // 3: creto.v1.ReadControlRecordResponse
+	(*ListAccessRequest)(nil),          // 4: creto.v1.ListAccessRequest
+	(*ListAccessResponse)(nil),         // 5: creto.v1.ListAccessResponse
+	(*AccessEntry)(nil),                // 6: creto.v1.AccessEntry
+	(*ReadInfo)(nil),                   // 7: creto.v1.ReadInfo
 }
 var file_creto_v1_control_proto_depIdxs = []int32{
-	0, // 0: creto.v1.ControlService.StateControlRecord:input_type -> creto.v1.StateControlRecordRequest
-	2, // 1: creto.v1.ControlService.ReadControlRecord:input_type -> creto.v1.ReadControlRecordRequest
-	1, // 2: creto.v1.ControlService.StateControlRecord:output_type -> creto.v1.StateControlRecordResponse
-	3, // 3: creto.v1.ControlService.ReadControlRecord:output_type -> creto.v1.ReadControlRecordResponse
-	2, // [2:4] is the sub-list for method output_type
-	0, // [0:2] is the sub-list for method input_type
-	0, // [0:0] is the sub-list for extension type_name
-	0, // [0:0] is the sub-list for extension extendee
-	0, // [0:0] is the sub-list for field type_name
+	6, // 0: creto.v1.ListAccessResponse.entries:type_name -> creto.v1.AccessEntry
+	7, // 1: creto.v1.ListAccessResponse.read:type_name -> creto.v1.ReadInfo
+	0, // 2: creto.v1.ControlService.StateControlRecord:input_type -> creto.v1.StateControlRecordRequest
+	2, // 3: creto.v1.ControlService.ReadControlRecord:input_type -> creto.v1.ReadControlRecordRequest
+	4, // 4: creto.v1.ControlService.ListAccess:input_type -> creto.v1.ListAccessRequest
+	1, // 5: creto.v1.ControlService.StateControlRecord:output_type -> creto.v1.StateControlRecordResponse
+	3, // 6: creto.v1.ControlService.ReadControlRecord:output_type -> creto.v1.ReadControlRecordResponse
+	5, // 7: creto.v1.ControlService.ListAccess:output_type -> creto.v1.ListAccessResponse
+	5, // [5:8] is the sub-list for method output_type
+	2, // [2:5] is the sub-list for method input_type
+	2, // [2:2] is the sub-list for extension type_name
+	2, // [2:2] is the sub-list for extension extendee
+	0, // [0:2] is the sub-list for field type_name
 }
 
 func init() { file_creto_v1_control_proto_init() }
@@ -398,13 +689,14 @@ func file_creto_v1_control_proto_init() {
 	if File_creto_v1_control_proto != nil {
 		return
 	}
+	file_creto_v1_common_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_creto_v1_control_proto_rawDesc), len(file_creto_v1_control_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   4,
+			NumMessages:   7,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -21,6 +21,7 @@ const _ = grpc.SupportPackageIsVersion9
 const (
 	ControlService_StateControlRecord_FullMethodName = "/creto.v1.ControlService/StateControlRecord"
 	ControlService_ReadControlRecord_FullMethodName  = "/creto.v1.ControlService/ReadControlRecord"
+	ControlService_ListAccess_FullMethodName         = "/creto.v1.ControlService/ListAccess"
 )
 
 // ControlServiceClient is the client API for ControlService service.
@@ -28,12 +29,15 @@ const (
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
 // ControlService serves the control record: what needed a second person, and whether the rule was in
-// force. It needs the permissions ledger.proof, event.payload and event.addenda.
+// force. A record needs the permissions ledger.proof, event.payload and event.addenda.
 type ControlServiceClient interface {
 	// StateControlRecord has the ledger state what it has counted, unless a recent statement still holds.
 	StateControlRecord(ctx context.Context, in *StateControlRecordRequest, opts ...grpc.CallOption) (*StateControlRecordResponse, error)
 	// ReadControlRecord returns the next frames of a record file, which follow its header.
 	ReadControlRecord(ctx context.Context, in *ReadControlRecordRequest, opts ...grpc.CallOption) (*ReadControlRecordResponse, error)
+	// ListAccess lists who has access now: admins, approvers, read tokens, API keys and "always" grants.
+	// It needs the permission approval.read.
+	ListAccess(ctx context.Context, in *ListAccessRequest, opts ...grpc.CallOption) (*ListAccessResponse, error)
 }
 
 type controlServiceClient struct {
@@ -64,17 +68,30 @@ func (c *controlServiceClient) ReadControlRecord(ctx context.Context, in *ReadCo
 	return out, nil
 }
 
+func (c *controlServiceClient) ListAccess(ctx context.Context, in *ListAccessRequest, opts ...grpc.CallOption) (*ListAccessResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ListAccessResponse)
+	err := c.cc.Invoke(ctx, ControlService_ListAccess_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // ControlServiceServer is the server API for ControlService service.
 // All implementations must embed UnimplementedControlServiceServer
 // for forward compatibility.
 //
 // ControlService serves the control record: what needed a second person, and whether the rule was in
-// force. It needs the permissions ledger.proof, event.payload and event.addenda.
+// force. A record needs the permissions ledger.proof, event.payload and event.addenda.
 type ControlServiceServer interface {
 	// StateControlRecord has the ledger state what it has counted, unless a recent statement still holds.
 	StateControlRecord(context.Context, *StateControlRecordRequest) (*StateControlRecordResponse, error)
 	// ReadControlRecord returns the next frames of a record file, which follow its header.
 	ReadControlRecord(context.Context, *ReadControlRecordRequest) (*ReadControlRecordResponse, error)
+	// ListAccess lists who has access now: admins, approvers, read tokens, API keys and "always" grants.
+	// It needs the permission approval.read.
+	ListAccess(context.Context, *ListAccessRequest) (*ListAccessResponse, error)
 	mustEmbedUnimplementedControlServiceServer()
 }
 
@@ -90,6 +107,9 @@ func (UnimplementedControlServiceServer) StateControlRecord(context.Context, *St
 }
 func (UnimplementedControlServiceServer) ReadControlRecord(context.Context, *ReadControlRecordRequest) (*ReadControlRecordResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ReadControlRecord not implemented")
+}
+func (UnimplementedControlServiceServer) ListAccess(context.Context, *ListAccessRequest) (*ListAccessResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ListAccess not implemented")
 }
 func (UnimplementedControlServiceServer) mustEmbedUnimplementedControlServiceServer() {}
 func (UnimplementedControlServiceServer) testEmbeddedByValue()                        {}
@@ -148,6 +168,24 @@ func _ControlService_ReadControlRecord_Handler(srv interface{}, ctx context.Cont
 	return interceptor(ctx, in, info, handler)
 }
 
+func _ControlService_ListAccess_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ListAccessRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ControlServiceServer).ListAccess(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: ControlService_ListAccess_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ControlServiceServer).ListAccess(ctx, req.(*ListAccessRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // ControlService_ServiceDesc is the grpc.ServiceDesc for ControlService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -162,6 +200,10 @@ var ControlService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ReadControlRecord",
 			Handler:    _ControlService_ReadControlRecord_Handler,
+		},
+		{
+			MethodName: "ListAccess",
+			Handler:    _ControlService_ListAccess_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

@@ -625,7 +625,7 @@ type ReadToken struct {
 	// 0 if it never expires.
 	UntilNs      int64  `protobuf:"varint,3,opt,name=until_ns,json=untilNs,proto3" json:"until_ns,omitempty"`
 	CreatedIndex uint64 `protobuf:"varint,4,opt,name=created_index,json=createdIndex,proto3" json:"created_index,omitempty"`
-	// live or expired.
+	// live, expired, or suspended while its maker may not read.
 	Status        string `protobuf:"bytes,5,opt,name=status,proto3" json:"status,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

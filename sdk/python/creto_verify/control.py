@@ -11,6 +11,7 @@ from typing import Any, BinaryIO
 from . import bodies, cbor, events
 from .asked import Asked
 from .bodies import Record
+from .control_access import ACCESS, ACCESS_LIMIT, ACCESS_LOG, AccessTable
 from .control_format import BY_MAGIC, FRAMES, MAGIC_V3, V1, V2, Version, decode, read
 from .control_table import (
     ABSENT,
@@ -87,6 +88,10 @@ def _counted(n: int, singular: str, plural: str) -> str:
     return f"{n} {singular if n == 1 else plural}"
 
 
+def _unchecked_files(version: Version, has_access: bool) -> tuple[str, ...]:
+    return (*version.unchecked_files, ACCESS_LOG) if has_access else version.unchecked_files
+
+
 def _replaces_arguments(entry: Record) -> bool:
     """Report whether an entry's copy has a mask, and stands in for arguments that it lacks."""
     if not entry.event or (event := events.parse_event(entry.event)).kind not in _CALLS:
@@ -105,6 +110,9 @@ class _Verifier(Prover):
         self.table = ApprovalsTable(self.names, COLUMNS_V2 if version is V2 else COLUMNS)
         self.escapes = EscapesTable(self.names)
         self.long_arguments = LongArguments()
+        self.access = AccessTable(self.names)
+        self.access_list: Record | None = None  # to which the statement's event commits
+        self.raw_frame = b""  # the last one
         self.may_mask = False
         self.has_rename = False  # whether an R frame waits for its entry
         self.header = self.statement = Record()
@@ -129,7 +137,9 @@ class _Verifier(Prover):
             if tag not in FRAMES or size > _MAX_FRAME:
                 raise _damaged(f"a frame has the type 0x{tag.hex()} and {size} bytes")
             try:
-                frame = decode(self._read(size), FRAMES[tag])
+                content = self._read(size)
+                self.raw_frame = tag + size.to_bytes(4, "big") + content
+                frame = decode(content, FRAMES[tag])
                 if tag == b"N" and want != b"H":
                     self.names.add(frame.id, frame.name)
                     continue
@@ -168,7 +178,18 @@ class _Verifier(Prover):
             self._add_unknown(header.begin, self.statement.counted_from, "not counted")
         if self.version is V2:
             self._add_uncounted()
+        if self.statement.counts_unobserved and entry.proof.event and entry.proof.event.body:
+            self.access_list = read(entry.proof.event.body, "access_list")
         return entry
+
+    def check_access(self) -> None:
+        """Read the access list, and compare its hash with that in the statement's event."""
+        if self.access_list is None:
+            return
+        for _ in range(self.access_list.rows):
+            row = self.read_frame(b"A")
+            self.access.add(self.raw_frame, row)
+        require(self.access.list_digest == (self.access_list.digest or bytes(32)), "the access list is not the one that the statement names")
 
     def _add_uncounted(self) -> None:
         """Note the times before the chains of version 2 were complete."""
@@ -293,6 +314,8 @@ class _Verifier(Prover):
         digests = {APPROVALS: self.table.digest}
         if self.version is V2:
             digests |= {ESCAPES: self.escapes.digest, LONG_ARGUMENTS: self.long_arguments.digest}
+        if self.access_list is not None:
+            digests[ACCESS] = self.access.digest
         return {name: digest.hexdigest() for name, digest in digests.items()}
 
     def _session_text(self) -> str:
@@ -339,7 +362,7 @@ class _Verifier(Prover):
         argument_states = table.argument_states + self.escapes.argument_states + self.gap_argument_states
         decisions, absent, pruned = table.decisions, argument_states[ABSENT], argument_states[PRUNED]
         masked = sum(count for state, count in argument_states.items() if state.startswith(MASKED))
-        digests, unchecked = self._digests(), self.version.unchecked_files
+        digests, unchecked = self._digests(), _unchecked_files(self.version, self.access_list is not None)
         if pruned:
             warnings.append(f"the arguments of {pruned} of the requests, whose events retention has removed")
         begin, end = _format_start(self.header.begin), format_time(self.header.end)
@@ -403,6 +426,11 @@ class _Verifier(Prover):
                 report.summary["approved_without_starter"] = count
                 text = f"approved requests of a workload whose starter was not identified, and may be the approver: {count}"
                 report.facts.insert(-1, ("starters", text))
+        if self.access_list is not None:
+            at, types = format_time(self.access_list.at), self.access.types
+            report.summary["access"] = {"at": at, "list": {"rows": types.total()}, "types": dict(types)}
+            report.facts.insert(-1, ("access", f"{_counted(types.total(), 'entry', 'entries')} at {at}; see {ACCESS}"))
+            report.not_proved.append(ACCESS_LIMIT)
         if masked:
             why = "the record withholds the originals, and anyone who holds it could change a copy"
             report.not_proved.append(f"the masked arguments of calls with credentials ({masked}): {why}")
@@ -428,6 +456,7 @@ def check(report: Report, file: BinaryIO, trust: Trust, asked: Asked) -> None:
         with verifier.step(name):
             report.passed(name, verifier.check_chain(name, head))
     with verifier.step("report", "nothing follows the last counted event"):
+        verifier.check_access()
         require(not file.read(1), "the file has more events than the ledger counted")
     verifier.table.finish()
     verifier.summarize(stated)
@@ -443,7 +472,7 @@ def check_directory(report: Report, directory: str) -> None:
     if report.kind != KIND or report.summary is None:
         raise damaged(f"{CONTROL_RECORD} is not a control record")
     digests = report.summary["files"]
-    unchecked = (V2 if report.summary.get("version") == V2.number else V1).unchecked_files
+    unchecked = _unchecked_files(V2 if report.summary.get("version") == V2.number else V1, "access" in report.summary)
     derived = (*digests, *unchecked)
     for name in derived:
         path = os.path.join(directory, name)

@@ -36,7 +36,7 @@ V2 = Version(
 MAGIC_V3 = b"creto-control/v3\n"  # version 2 with masked copies of arguments
 BY_MAGIC = {V1.magic: V1, V2.magic: V2, MAGIC_V3: V2}
 
-FRAMES = {b"H": "header", b"S": "head", b"E": "entry", b"N": "name", b"R": "rename"}
+FRAMES = {b"H": "header", b"S": "head", b"E": "entry", b"N": "name", b"R": "rename", b"A": "access"}
 _LAYOUTS = {
     "header": "1 begin:int 2 end:int 3 proof:bytes 4 statement:bytes",
     "head": "1 count:uint 2 hash:digest",
@@ -64,6 +64,9 @@ _LAYOUTS = {
     "unchecked": """1 action:action 2 person:id 3? team:id 4? client:text 5 session:digest 6 call:digest
         7? rules:[text] 8? effects:[text]""",
     "action": bodies.LAYOUTS["action"],
+    "access_list": "1? at:int 2? end:uint 3? rows:uint 4? digest:digest",
+    "access": """1 type:text 2 status:text 3? holder:id 4? id:text 5? detail:text 6? team:id 7? maker:id
+        8? made:int 9? event:uint 10? expires:int 11? last_use:int""",
     "rename": "1 old:text 2 new:text",
     "name": bodies.LAYOUTS["name"],
     "addendum": bodies.LAYOUTS["addendum"],

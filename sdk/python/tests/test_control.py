@@ -293,6 +293,24 @@ class Level9(unittest.TestCase):
         self.assertEqual(json.loads(self.run_main(self.dir, "-o", "json")[1])[0]["controls"]["masked"], 1)
 
 
+class AccessList(unittest.TestCase):
+    recorded = "controls-access"
+    setUp, run_main = EveryVersion.setUp, EveryVersion.run_main
+
+    def test_valid(self):
+        code, text = self.run_main(self.dir)
+        self.assertEqual(code, 0, text)
+        self.assertRegex(text, r"access +11 entries at ")
+        self.assertIn("access.csv", json.loads(self.run_main(self.dir, "-o", "json")[1])[0]["controls"]["files"])
+
+    def test_edited_row(self):
+        record = self.dir / RECORD
+        record.write_bytes(record.read_bytes().replace(b"tool.Unused", b"tool.Edited"))
+        code, text = self.run_main(record)
+        self.assertEqual(code, 14, text)
+        self.assertIn("the access list is not the one that the statement names", text)
+
+
 class Version2(EveryVersion, unittest.TestCase):
     recorded = "controls-v2"
     checked = ("approvals.csv", "escapes.csv", "long-arguments.txt")

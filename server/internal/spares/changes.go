@@ -30,7 +30,7 @@ var harmless = []string{
 	control.StatementKindV2, setuprun.OperatorKind, setuprun.EmergencyKind,
 	access.Profile, access.SCIMGroup, access.RoleToken, access.AcceptAgent, access.Connect, access.RotateTokens, access.Disconnect,
 	"approver.session", "approver.signout", "approver.away", "approver.invite", "approver.enroll", "approver.passkey.revoke",
-	access.SenderToken, "change.", "system.change.",
+	access.SenderToken, control.KindRead, "change.", "system.change.",
 	"sandbox.sample", "sandbox.usage", "supervision.tools",
 	"system.approval.", "system.inference.", "system.lease.", "system.message.", "system.quota.threshold",
 }

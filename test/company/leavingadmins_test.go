@@ -1,0 +1,79 @@
+//go:build linux
+
+package company
+
+import (
+	"net/url"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/creto-systems/creto/test/internal/expect"
+	"github.com/creto-systems/creto/test/lane"
+)
+
+// TestLeavingAdmins: Lorna has made a SIEM's read token and an agent's API key, and is revoked. SCIM
+// deprovisions Silas, who has made another read token.
+func TestLeavingAdmins(t *testing.T) {
+	lane.E2E(t)
+	c := startCompany(t, size{people: len(cast), teams: 2}, func(c *company) { c.withoutKeys = true })
+	admin, ada, auditor := c.admin, c.people["ada"], c.hireInto(t, "aurelia", "audit")
+	admin.loginAs(t, "tenant-admin")
+	auditor.login(t)
+	auditor.write(t, "trust.txt", readFile(t, c.operator.path("cluster/trust.txt")))
+	ada.login(t)
+	ada.runClaude(t).wantRuns(t, "git status")
+
+	appoint := func(name string) (p *person, token string) {
+		p = c.hireInto(t, name, ada.team)
+		p.login(t)
+		p.acceptInvitation(t, admin.browser.Confirm(t, c.console("/people/"+p.id+"/invite"), url.Values{}).Body)
+		admin.change(t, "role set "+p.id+" tenant-admin")
+		p.loginAs(t, "tenant-admin")
+		p.change(t, "token create --role auditor --ttl 8760h --out siem-token")
+		return p, strings.TrimSpace(readFile(t, p.path("siem-token")))
+	}
+	siem := c.newShell("siem", "CRETO_ADDR="+c.url, "CRETO_TENANT="+c.tenant)
+	reads := func(token string) bool {
+		return strings.Contains(siem.with("CRETO_TOKEN="+token).try(t, "activity", "git").stdout, "git status")
+	}
+	lorna, lornas := appoint("lorna")
+	silas, silass := appoint("silas")
+	lorna.change(t, "agent create nightly --as "+address("ada")+" --account "+ada.team)
+	for range 3 {
+		if !reads(lornas) || !reads(silass) {
+			t.Fatal("want both tokens to read tool calls")
+		}
+	}
+	auditor.awaitMail(t, `lorna@example.com created the read token \w{12} \(roles: auditor`)
+
+	listed := auditor.creto(t, "identity", "list", "--access")
+	t.Log(listed)
+	wantText(t, listed, "admin", "approver", "read-token", "api-key", time.Now().UTC().Format(time.DateOnly))
+	wantText(t, admin.read(t, c.console("/access")), "Read token", "API key", "Approver", address("lorna"))
+	id := find(t, auditor.creto(t, "identity", "list", "--access", "--registered-by", lorna.id, "-q"), `\w{64}`)
+
+	page := c.console("/people/" + lorna.id)
+	wantText(t, admin.read(t, page), "Tokens and keys they have seen", id[:12], "nightly", "Create a replacement")
+	replacement := find(t, admin.browser.Confirm(t, page+"/tokens", url.Values{"token": {id}}).Body, `creto-read-[\w-]+`)
+	if !reads(replacement) || !reads(lornas) {
+		t.Fatal("want the old token and its replacement to work side by side")
+	}
+	admin.change(t, "role set "+lorna.id+" --none", "This stops 1 read token that "+address("lorna")+" made: "+id[:12], "has seen 1 API key, of nightly")
+	expect.Until(t, "the former admin's token is refused", func() bool { return !reads(lornas) })
+	admin.change(t, "identity revoke "+lorna.id, "This revokes 1 read token", "creto token create --role auditor", "creto token rotate")
+
+	c.directory.deactivate(t, silas)
+	if reads(lornas) || reads(silass) || !reads(replacement) {
+		t.Fatal("want only the replacement to work")
+	}
+	auditor.awaitMail(t, `silas@example.com was revoked or deprovisioned, which revoked the read token`)
+
+	t.Log(auditor.creto(t, "audit", "controls", "--out", "record"))
+	wantOnlyRows(t, auditor.path("record/access.csv"), "type maker status", "^read-token", "read-token|platform-lead@example.com|active")
+	wantOnlyRows(t, auditor.path("record/access-log.csv"), "type person", "^(search|token-revoked)",
+		"search|lorna@example.com", "search|silas@example.com", "search|platform-lead@example.com",
+		"token-revoked|lorna@example.com", "token-revoked|silas@example.com")
+	wantText(t, auditor.creto(t, "verify", "record", "--trust", "trust.txt"), "PASS", "1 read token")
+	wantText(t, auditor.runPythonVerifier(t, "--trust", "trust.txt", "record").stdout, "PASS", "access.csv")
+}
