@@ -75,6 +75,7 @@ func (c *Console) privateRoutes() {
 	c.private("GET /denials", readDenials, c.showDenials)
 	c.private("GET /record", readRecord, recordPages{c}.show)
 	c.private("GET /record/download", readRecord, recordPages{c}.download)
+	c.private("POST /record/download", readRecord, recordPages{c}.download)
 	c.private("GET /record/style.css", signedIn, serveRecordStyle)
 	c.private("GET /sandboxes", readSandboxes, c.sandboxesPage)
 	c.private("GET /sandboxes/{id}", readSandbox, c.sandboxPage)

@@ -87,7 +87,9 @@ func (p *pass) verifier() verifyFunc {
 // verifyLedgerProof verifies the formats of package ledger/verify, and rejects anything else.
 func verifyLedgerProof(_ context.Context, p *pass) (err error) {
 	input := p.input
-	if d := p.document; d == InvoiceEvidence || d == ConvertedDisclosure {
+	if d := p.document; d == MailedCheckpoint || d == ContinuityProof {
+		input = bytes.NewReader(nil) // neither is a malformed note, nor a newer format
+	} else if d == InvoiceEvidence || d == ConvertedDisclosure {
 		// Pass on only the first word, or the checkpoint in the file would be verified.
 		input = bytes.NewReader(p.first[:bytes.IndexByte(p.first, '/')])
 	}

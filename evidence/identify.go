@@ -4,7 +4,9 @@ import (
 	"bytes"
 	"os"
 	"unicode"
+	"unicode/utf8"
 
+	"github.com/creto-systems/creto/evidence/continuity"
 	"github.com/creto-systems/creto/evidence/message"
 	"github.com/creto-systems/creto/internal/textfile"
 )
@@ -20,6 +22,10 @@ const (
 	TrustFile       Document = "a trust file"
 	Archive         Document = "a compressed archive"
 	Arguments       Document = "the arguments file of an export"
+	// ContinuityProof is read together with its export.
+	ContinuityProof Document = "an export's continuity proof"
+	// MailedCheckpoint is an auditor's copy, which exports are compared with.
+	MailedCheckpoint Document = "a mailed checkpoint"
 	// ConvertedDisclosure is a message disclosure whose line ends or encoding were changed.
 	ConvertedDisclosure Document = "a message disclosure with changed line ends or encoding"
 	// Resaved is a checkpoint or tlog-proof whose line ends or encoding were changed.
@@ -44,6 +50,10 @@ func (d Document) Hint(arg string) string {
 		return is + "a disclosure is binary, so ask for the original in a ZIP archive, or for a new one from `creto message disclose`"
 	case Arguments:
 		return is + "use `creto policy replay EXPORT --arguments " + arg + "`"
+	case ContinuityProof:
+		return "this file is read together with its export; use `creto verify EXPORT --checkpoint MAIL`"
+	case MailedCheckpoint:
+		return is + "use `creto verify EXPORT --checkpoint " + arg + "`"
 	case Archive:
 		return is + "extract it and verify the files inside"
 	}
@@ -80,6 +90,10 @@ func identify(b []byte) Document {
 		return Invoice
 	case !intact && starts(message.Magic):
 		return ConvertedDisclosure
+	case starts(continuity.Magic):
+		return ContinuityProof
+	case isMailedCheckpoint(b):
+		return MailedCheckpoint
 	case starts("creto-invoice/"):
 		return InvoiceEvidence
 	case starts("%PDF-"), starts("<"):
@@ -90,4 +104,13 @@ func identify(b []byte) Document {
 		return Resaved
 	}
 	return ""
+}
+
+// isMailedCheckpoint is false for evidence, which can contain both parts of a checkpoint.
+func isMailedCheckpoint(start []byte) bool {
+	if bytes.HasPrefix(start, []byte("c2sp.org/")) || bytes.IndexByte(start, 0) >= 0 || !utf8.Valid(start) {
+		return false
+	}
+	_, err := continuity.ParseCheckpoint(start)
+	return err == nil
 }

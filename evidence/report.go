@@ -9,6 +9,7 @@ import (
 
 	"github.com/creto-systems/creto/billing/chaincost"
 	"github.com/creto-systems/creto/evidence/approval"
+	"github.com/creto-systems/creto/evidence/continuity"
 	"github.com/creto-systems/creto/evidence/controls"
 	"github.com/creto-systems/creto/evidence/message"
 	"github.com/creto-systems/creto/evidence/modelcall"
@@ -31,6 +32,8 @@ type Report struct {
 	OK          bool       `json:"ok"`
 	Verdict     Verdict    `json:"verdict"` // of all files
 	Files       []Entry    `json:"files"`
+
+	trust *verify.Trust
 }
 
 // TrustKey is one key of a trust file.
@@ -63,6 +66,9 @@ type Verified struct {
 	Audit    *AuditSummary      `json:"audit,omitempty"`
 	Cost     *chaincost.Table   `json:"by_chain,omitempty"`
 	Restores []Restore          `json:"restores,omitempty"`
+
+	Outside    string                `json:"outside,omitempty"` // who besides the operator vouches for a valid file
+	Continuity *continuity.Agreement `json:"continuity,omitempty"`
 }
 
 // NewReport starts a report.
@@ -70,7 +76,7 @@ func NewReport(program string, t *Trust, o verify.Options) *Report {
 	return &Report{
 		Made: o.Now.UTC().Format(time.RFC3339), Program: program, LedgerID: hex.EncodeToString(t.LedgerID[:]),
 		Trust: t.Path, TrustSHA256: t.SHA256, Fingerprint: t.Fingerprint(),
-		Quorum: quorumText(t.Trust), TrustKeys: trustKeys(t.Trust), Asked: askedFor(o),
+		Quorum: quorumText(t.Trust), TrustKeys: trustKeys(t.Trust), Asked: askedFor(o), trust: t.Trust,
 	}
 }
 
@@ -78,7 +84,10 @@ func NewReport(program string, t *Trust, o verify.Options) *Report {
 func (r *Report) Add(file string, res Result) {
 	v := Verified{File: file, Verdict: verdictOf(res.Report), Fingerprint: r.Fingerprint, Report: res.Report, Call: res.Call, Approval: res.Approval, Sandbox: res.Sandbox, Message: res.Message, Event: res.Event, Audit: res.Audit}
 	v.Run, v.Cost, v.Restores = res.Run, res.Cost, res.Restores
-	v.Controls = res.Controls
+	v.Controls, v.Continuity = res.Controls, res.Continuity
+	if v.OK {
+		v.Outside = outsideLine(res, r.trust)
+	}
 	for _, earlier := range r.Files {
 		if v.Event != nil && earlier.Event != nil {
 			v.Event.Complete(earlier.Event)

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/creto-systems/creto/evidence/container"
+	"github.com/creto-systems/creto/evidence/continuity"
 	"github.com/creto-systems/creto/ledger/verify"
 )
 
@@ -93,13 +94,25 @@ func (v Verified) Headlines() (lines []string) {
 	if v.OK && v.Approval != nil {
 		lines = append(lines, v.Approval.Headline())
 	}
-	if v.OK && v.Controls != nil {
+	if (v.OK || v.isRestored()) && v.Controls != nil {
 		lines = append(lines, v.Controls.Headline())
 	}
 	if v.OK && v.Sandbox != nil {
 		lines = append(lines, v.Sandbox.Headline())
 	}
+	if v.isRestored() && v.Audit != nil { // the export says when the lost time began
+		for _, restore := range v.Audit.Restores {
+			lines = append(lines, restore.Text)
+		}
+	}
+	if v.Outside != "" {
+		lines = append(lines, v.Outside)
+	}
 	return lines
+}
+
+func (v Verified) isRestored() bool {
+	return v.Failure != nil && v.Failure.Class == continuity.ClassRestored
 }
 
 // Summary describes the call, approval, sandbox, run, control record or message of a valid file.
@@ -163,6 +176,8 @@ func ClassText(c verify.FailureClass) string {
 		return "the directory's own files are intact, but it also has a file that is not evidence"
 	case container.ClassIncomplete:
 		return "the file lacks proofs that an earlier release does not export, so nothing is proved"
+	case continuity.ClassRestored:
+		return "the export is valid, but a restore that the admins signed has dropped your checkpoint, so it vouches for nothing"
 	case ClassMissingObject:
 		return "this copy of the archive is incomplete"
 	case verify.ClassDamaged:

@@ -11,6 +11,7 @@ import (
 
 	"github.com/creto-systems/creto/billing/chaincost"
 	"github.com/creto-systems/creto/evidence/approval"
+	"github.com/creto-systems/creto/evidence/continuity"
 	"github.com/creto-systems/creto/evidence/controls"
 	"github.com/creto-systems/creto/evidence/message"
 	"github.com/creto-systems/creto/evidence/modelcall"
@@ -56,6 +57,8 @@ type Result struct {
 	Bytes    int64              // number of bytes read
 	SHA256   string             // empty unless the whole input was read
 	Document Document           // what the input appears to be, if it is not a proof
+
+	Continuity *continuity.Agreement `json:",omitempty"` // set by Compare
 }
 
 // VerifyFile verifies a proof, export or backup. If the file is invalid, the error is a

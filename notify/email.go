@@ -161,6 +161,10 @@ func (s *Service) compose(e *endpoint, n *notice, to recipient) (*mail.Msg, erro
 			body.WriteString("\nOpening a link or replying to this mail decides nothing.\n")
 		}
 	}
+	if a := n.attachment; a != nil {
+		body.WriteString("\n" + a.text)
+		m.AttachReadSeeker(a.name, strings.NewReader(a.text), mail.WithFileContentType("text/plain; charset=utf-8"))
+	}
 	m.SetBodyString(mail.TypeTextPlain, body.String())
 	return m, nil
 }

@@ -40,6 +40,8 @@ type notice struct {
 	subject        string   // of a mail, if it is not the title; it can hold names
 	link           string   // of a mail, after the details
 	secret         string   // the part of the link that no error may repeat
+
+	attachment *attachment // of a mail; can be nil
 }
 
 type person struct {
@@ -89,6 +91,7 @@ func readNotice(state *approvalapi.State, d *outbox.Delivery) (*notice, error) {
 			return nil, err
 		}
 		n.describeThreshold(state)
+	case topicCheckpoint: // see describeCheckpoint
 	case expiry.Topic:
 		var err error
 		if n.expiring, err = expiry.DecodeDigest(m.Data); err != nil {

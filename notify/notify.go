@@ -38,6 +38,8 @@ type Config struct {
 	Origin string
 	// Secret returns the cluster's secret, from which the console derives mailed invitations.
 	Secret func() []byte
+	// Checkpoints supplies the auditors' daily mail.
+	Checkpoints CheckpointSource
 	// MayReadSettings reports whether the caller of an RPC may see addresses.
 	MayReadSettings func(context.Context) bool
 	Logger          *slog.Logger
@@ -137,6 +139,9 @@ func (s *Service) Send(ctx context.Context, d *outbox.Delivery) (report outbox.R
 		n.people = slices.DeleteFunc(n.people, func(p person) bool { return slices.Contains(d.Message.Reached, p.id) })
 		return nil
 	})
+	if err == nil && unusable == nil && d.Message.Topic == topicCheckpoint {
+		err = n.describeCheckpoint(ctx, s.cfg.Checkpoints) // it can wait, so it must not hold the state
+	}
 	switch {
 	case err != nil:
 		return report, err
@@ -156,6 +161,9 @@ func (s *Service) Send(ctx context.Context, d *outbox.Delivery) (report outbox.R
 
 // onlyByMail reports whether a topic is for e-mail channels alone.
 func onlyByMail(topic string) bool {
+	if topic == topicCheckpoint {
+		return true
+	}
 	return slices.Contains([]string{topicControl, topicEscapes, topicTools, topicChange, topicPrices, topicBlocked, topicInvitation}, topic)
 }
 

@@ -25,7 +25,7 @@ func (s *Server) openChannels() error {
 	}
 	s.channels = notify.New(notify.Config{
 		Approvals: s.newApprovalService(), Commit: s.commitOutbox, Dialer: dialer, Origin: s.consoleOrigin(), Logger: s.log,
-		Log: s.ledger, Leading: s.raft.Leading, Secret: s.logKeys.Secret,
+		Log: s.ledger, Leading: s.raft.Leading, Secret: s.logKeys.Secret, Checkpoints: checkpointHost{s},
 		MayReadSettings: func(ctx context.Context) bool {
 			return allows(ctx, roles.EventAddenda) || allows(ctx, roles.ChangeRequest)
 		},
@@ -69,6 +69,9 @@ func (s *Server) runOutbox(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return s.channels.Run(ctx) })
 	g.Go(func() error { return s.outbox.Run(ctx) })
+	if !s.identity.Genesis.Test { // a ledger whose clock can be moved is not for auditors to rely on
+		g.Go(func() error { return s.channels.QueueCheckpoints(ctx) })
+	}
 	if s.alerts != nil {
 		g.Go(func() error { return s.alerts.Run(ctx) })
 	}

@@ -204,7 +204,7 @@ func (l *ledgerService) Export(req *cretov1.ExportRequest, stream grpc.ServerStr
 	if err != nil {
 		return err
 	}
-	e, err := s.openExport(snap, at, req)
+	e, err := s.openExport(snap, preferWitnessed(snap, at, s.witnessed(), req.GetToTimeNs()), req)
 	if err != nil {
 		return errors.Join(err, snap.Close())
 	}

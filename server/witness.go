@@ -175,4 +175,16 @@ func (s *Server) witnessedAnchor() (ledger.Anchor, error) {
 	return ledger.Anchor{Size: h.Size, Note: h.Note}, nil
 }
 
+// preferWitnessed returns the witnessed checkpoint if it proves a period complete, and at otherwise. On a
+// busy cluster, no witness has cosigned the newest one.
+func preferWitnessed(snap *ledger.Snapshot, at ledger.Anchor, witnessed witness.Head, periodEnd int64) ledger.Anchor {
+	if witnessed.Note == nil || witnessed.Size >= at.Size || periodEnd == 0 {
+		return at
+	}
+	if _, last, err := snap.SpineLeaf(witnessed.Size); err != nil || last.Time < periodEnd {
+		return at
+	}
+	return ledger.Anchor{Size: witnessed.Size, Note: witnessed.Note}
+}
+
 var errNoWitnesses = &Error{Kind: KindInvalid, Message: "this node has no witness policy", Hint: "omit witnessed, or configure witness.policy on the nodes"}

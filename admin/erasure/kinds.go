@@ -106,6 +106,7 @@ var rules = []rule{
 		"approver.away", "approver.confirm", "approver.enroll", "approver.passkey.revoke", "approver.session", "approver.signout",
 		"book.activate", "book.mark", "book.propose", "book.store",
 		"change.close", "change.part", "change.second", "change.settings", "channel.remove", "channel.test",
+		"checkpoint.mail",
 		"control.statement", "control.statement.v2",
 		"delegation.assign", "delegation.guard", "delegation.register", "delegation.revoke",
 		"expiry.digest", "fund.close", "fund.open", "fund.topup",

@@ -19,6 +19,7 @@ import (
 func newAuditControlsCmd(env *cmdenv.Env) *cobra.Command {
 	var from, to, out string
 	var r controls.Request
+	var held heldCheckpoint
 	c := &cobra.Command{
 		Use: "controls", Short: "Write the record of what needed a second person",
 		Long: `Write report.html and CSV files about [--from, --to): which dangerous calls were allowed without a second
@@ -43,8 +44,14 @@ added or edited row. The record's size does not depend on routine calls.`,
 			if r.Tenant, err = env.Tenant(); err != nil {
 				return err
 			}
+			if err := held.read(c, r.Tenant); err != nil {
+				return err
+			}
 			summary, err := writeControls(c.Context(), env, r, out)
 			if err != nil {
+				return err
+			}
+			if err := held.addProof(c.Context(), env, out); err != nil {
 				return err
 			}
 			return printControls(env, out, summary)
@@ -56,6 +63,7 @@ added or edited row. The record's size does not depend on routine calls.`,
 	f.BoolVar(&r.WithoutNames, "no-names", false, "leave out the names of people, agents and teams")
 	f.BoolVar(&r.WithoutArguments, "no-arguments", false, "leave out commands and other erasable arguments, and where they ran")
 	f.StringVar(&out, "out", "", "output directory (must not exist)")
+	held.addExportFlag(c)
 	return c
 }
 

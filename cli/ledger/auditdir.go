@@ -133,6 +133,7 @@ or can try several, can influence which items are selected.`,
 type auditOptions struct {
 	from, to, export, out string
 	noNames               bool
+	held                  heldCheckpoint
 }
 
 func (o *auditOptions) flags(c *cobra.Command) {
@@ -142,6 +143,8 @@ func (o *auditOptions) flags(c *cobra.Command) {
 	f.StringVar(&o.export, "export", "", "work offline from this completeness file")
 	f.BoolVar(&o.noNames, "no-names", false, "leave out the names of people and agents")
 	f.StringVar(&o.out, "out", "", "output directory (must not exist)")
+	o.held.addExportFlag(c)
+	c.MarkFlagsMutuallyExclusive("export", "checkpoint")
 }
 
 func (o *auditOptions) build(c *cobra.Command, env *cmdenv.Env, m audit.Manifest) error {
@@ -169,7 +172,15 @@ func (o *auditOptions) build(c *cobra.Command, env *cmdenv.Env, m audit.Manifest
 			return err
 		}
 	}
+	if err := o.held.read(c, b.Tenant); err != nil {
+		return err
+	}
 	err = runAudit(c.Context(), env, b, o.export != "", o.out, func(ctx context.Context) (*audit.Summary, error) { return b.Build(ctx, m, o.out) })
+	if err == nil && o.export != "" {
+		err = copyProof(o.export, o.out)
+	} else if err == nil {
+		err = o.held.addProof(c.Context(), env, o.out)
+	}
 	if err != nil || m.Replay == nil {
 		return err
 	}

@@ -150,6 +150,7 @@ func newLedgerExportCmd(env *cmdenv.Env) *cobra.Command {
 	var o struct {
 		from, to, out, arguments string
 		payloads, system         bool
+		held                     heldCheckpoint
 	}
 	c := &cobra.Command{
 		Use: "export", Short: "Export a period of the log with a completeness proof",
@@ -158,6 +159,9 @@ that none is missing. By default it covers the whole log.
 
 Operators can export the system log with --system. It records every node key since the genesis, so
 creto verify can check the trust file against it.
+
+--checkpoint also writes OUT.creto-continuity, the proof that the log continues a mailed checkpoint.
+Keep it beside the export.
 
 --arguments also writes the arguments of tool calls and other actions, for creto policy replay. That
 file can contain secrets and personal data, and erasure does not reach it.`,
@@ -185,10 +189,17 @@ file can contain secrets and personal data, and erasure does not reach it.`,
 					return err
 				}
 			}
-			return env.CallUnbounded(c.Context(), func(ctx context.Context, cl *creto.Client) error {
+			if err := o.held.read(c, t); err != nil {
+				return err
+			}
+			err = env.CallUnbounded(c.Context(), func(ctx context.Context, cl *creto.Client) error {
 				req := &cretov1.ExportRequest{Tenant: t[:], FromTimeNs: from, ToTimeNs: to, WithPayloads: o.payloads || o.arguments != ""}
 				return export(ctx, env, cl, req, o.out, o.arguments)
 			})
+			if err != nil {
+				return err
+			}
+			return o.held.addProof(c.Context(), env, o.out)
 		},
 	}
 	f := c.Flags()
@@ -198,6 +209,8 @@ file can contain secrets and personal data, and erasure does not reach it.`,
 	f.BoolVar(&o.system, "system", false, "export the system log")
 	f.StringVar(&o.arguments, "arguments", "", "also write the actions' exact arguments, with credentials for a tenant admin, to this new file; implies --payloads")
 	c.MarkFlagsMutuallyExclusive("system", "arguments")
+	o.held.addExportFlag(c)
+	c.MarkFlagsMutuallyExclusive("system", "checkpoint")
 	f.StringVar(&o.out, "out", "", "output file (must not exist)")
 	return c
 }

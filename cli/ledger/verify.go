@@ -9,6 +9,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -52,6 +53,8 @@ func NewVerifyCmd(env *cmdenv.Env) *cobra.Command {
 
 		request, response, salt string
 		contentOut              string
+
+		held heldCheckpoint
 	}
 	c := &cobra.Command{
 		Use:   "verify FILE…",
@@ -82,6 +85,9 @@ time and content. --content-out saves the exact content.
 For a model call (creto inference proof), the command recomputes the cost from the price book in the
 file. With --salt, it also checks the exact bytes of the call's --request and --response bodies.
 
+With --checkpoint, an export must agree with your own copy of a mailed checkpoint. Pass the same
+file to the command that makes the export. Each result says who besides the operator vouches for it.
+
 The report states what was and was not proved, as of when, and with which keys. A failure names
 the step, the likely cause and what to do next.
 
@@ -99,6 +105,7 @@ files, the first failure sets the code.`,
   creto verify november.creto-complete --audit node1.creto-proof --trust trust.txt
   creto verify call-42.creto-call --trust trust.txt --response response.json --salt "$SALT"
   creto verify october-pack --trust trust.txt
+  creto verify october-pack --checkpoint checkpoint.eml --trust trust.txt
   creto verify archive-copy --trust trust.txt
   creto verify --index 42 --tenant TENANT leaf.creto-proof -o json`,
 		Args:        cmdenv.MinOneArg("FILE"),
@@ -110,6 +117,7 @@ files, the first failure sets the code.`,
 	f.StringVar(&o.from, "from", "", "require a completeness file that starts at this time (RFC 3339)")
 	f.StringVar(&o.to, "to", "", "require a completeness file that ends at this time (RFC 3339)")
 	f.DurationVar(&o.maxAge, "max-age", 0, "maximum age of the proof's checkpoint")
+	f.StringVar(&o.held.path, "checkpoint", "", "require exports that agree with the checkpoint in this mail or attachment")
 	f.StringVar(&o.leaf, "leaf", "", "file containing the entry for a bare tlog-proof")
 	f.StringArrayVar(&o.audits, "audit", nil, "audit statement to check completeness files against (repeatable)")
 	f.StringVar(&o.request, "request", "", "require a model call whose request body is this file")
@@ -164,11 +172,17 @@ files, the first failure sets the code.`,
 			}
 			opts.Audits = append(opts.Audits, b)
 		}
+		if err := o.held.read(c, nhi.ID{}); err != nil {
+			return err
+		}
+		if o.held.checkpoint != nil && slices.Contains(files, "-") {
+			return exit.UsageError(errors.New("--checkpoint cannot compare standard input"), "pass the export's path, so that its proof is found")
+		}
 		bodies, err := digestBodies(o.request, o.response, o.salt)
 		if err != nil {
 			return err
 		}
-		return verifyFiles(c.Context(), env, files, o.report, o.contentOut, evidence.Options{Options: opts, Bodies: bodies, HashAll: o.report != ""})
+		return verifyFiles(c.Context(), env, files, o.report, o.contentOut, &o.held, evidence.Options{Options: opts, Bodies: bodies, HashAll: o.report != ""})
 	}
 	return c
 }
@@ -205,7 +219,7 @@ func digestBodies(request, response, saltHex string) (b modelcall.Bodies, err er
 	return b, nil
 }
 
-func verifyFiles(ctx context.Context, env *cmdenv.Env, files []string, report, contentOut string, o evidence.Options) error {
+func verifyFiles(ctx context.Context, env *cmdenv.Env, files []string, report, contentOut string, held *heldCheckpoint, o evidence.Options) error {
 	switch filepath.Ext(report) {
 	case "", ".html", ".htm", ".json":
 	default:
@@ -230,9 +244,15 @@ func verifyFiles(ctx context.Context, env *cmdenv.Env, files []string, report, c
 	}
 	v := cmdenv.BuildVersion()
 	r := evidence.NewReport(strings.TrimSpace("creto "+v.Version+" "+v.Revision), trust, o.Options)
+	if held.checkpoint != nil {
+		r.Asked = append(r.Asked, "agreement with "+held.checkpoint.String())
+	}
 	var first *verify.Failure
 	for _, name := range files {
 		res, err := verifyPath(ctx, env, name, trust.Trust, o)
+		if err == nil {
+			err = held.compare(&res, name, trust.Trust)
+		}
 		if err != nil {
 			failure, ok := errors.AsType[*verify.Failure](err)
 			if !ok {

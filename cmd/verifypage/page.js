@@ -3,7 +3,7 @@
   const $ = id => document.getElementById(id);
   const text = id => $(id).textContent;
   const most = 1 << 30; // bytes of one file: it is held whole
-  let trust = null, words = "", dropped = [], number = 0, running = Promise.resolve();
+  let trust = null, checkpoint = null, words = "", dropped = [], number = 0, running = Promise.resolve();
   const waiting = new Map();
 
   // el makes an element; strings become text and nothing else, since names and details come from files.
@@ -19,7 +19,7 @@
   const worker = new Worker(URL.createObjectURL(new Blob([text("runtime"), "\n", text("worker")], {type: "text/javascript"})));
   worker.onmessage = ({data: m}) => {
     if (m.ready) {
-      $("trust").disabled = $("files").disabled = false;
+      $("trust").disabled = $("files").disabled = $("checkpoint").disabled = false;
       document.body.dataset.ready = "true";
     } else if (m.broken && m.id === undefined) {
       verdict("bad", "This browser cannot run the verifier", [el("p", {}, m.broken)]);
@@ -80,6 +80,15 @@
     await check();
   };
 
+  const takeCheckpoint = async file => {
+    checkpoint = null;
+    $("held").textContent = "";
+    if (file) checkpoint = await read(file);
+    $("busy").hidden = true;
+    if (file) $("held").textContent = shown("Exports must agree with " + file.name + ".");
+    await check();
+  };
+
   const check = async () => {
     $("verdict").hidden = true; // it was about other files, or another trust file
     $("results").replaceChildren();
@@ -87,10 +96,10 @@
     if (!dropped.length) return;
     if (!trust) return verdict("", "A trust file is needed", [el("p", {}, "Choose a trust file to start verification.")]);
     const files = dropped.filter(f => f.bytes);
-    const answer = await ask({trust, files}, (i, n) => busy("checking " + files[i].name, (i + n / (files[i].size || 1)) / files.length));
+    const answer = await ask({trust, checkpoint, files}, (i, n) => busy("checking " + files[i].name, (i + n / (files[i].size || 1)) / files.length));
     if (answer.error) throw new Error(answer.error);
     $("busy").hidden = true;
-    show(dropped.map(f => ({f, ...(f.bytes ? answer.files[files.indexOf(f)] : {unchecked: f.error})})));
+    show(dropped.map(f => ({f, ...(f.bytes ? answer.files[files.indexOf(f)] : {unchecked: f.error})})).filter(o => !o.attached));
   };
 
   const table = (names, rows, stacked) => el("table", stacked ? {class: "s"} : {},
@@ -154,7 +163,8 @@
   const queue = job => {
     running = running.then(job).catch(e => { $("busy").hidden = true; verdict("open", "NOT CHECKED, the verifier stopped", [el("p", {}, String(e.message || e))]); });
   };
-  for (const [input, zone, take] of [["trust", "drop-trust", l => takeTrust(l[0])], ["files", "drop-files", takeFiles]]) {
+  for (const [input, zone, take] of [["trust", "drop-trust", l => takeTrust(l[0])], ["files", "drop-files", takeFiles],
+    ["checkpoint", "drop-checkpoint", l => takeCheckpoint(l[0])]]) {
     $(input).addEventListener("change", e => { const l = [...e.target.files]; queue(() => take(l)); });
     for (const kind of ["dragenter", "dragover"]) $(zone).addEventListener(kind, e => { e.preventDefault(); $(zone).classList.add("over"); });
     for (const kind of ["dragleave", "drop"]) $(zone).addEventListener(kind, e => { e.preventDefault(); $(zone).classList.remove("over"); });

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/creto-systems/creto/evidence/continuity"
 	"github.com/creto-systems/creto/evidence/controls"
 	"github.com/creto-systems/creto/ledger/verify"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -65,6 +66,20 @@ func (r *Reader) ControlRecord(ctx context.Context, q url.Values, now time.Time)
 		return c.files[name]
 	})
 	return c, err
+}
+
+// AddContinuity adds to a record the proof that the log continues a checkpoint.
+func (r *Reader) AddContinuity(ctx context.Context, c *ControlRecord, held *continuity.Checkpoint) error {
+	head, err := continuity.ReadHead(bytes.NewReader(c.files[controls.RecordFile].Bytes()))
+	if err != nil {
+		return err
+	}
+	proof, _, err := continuity.Fetch(ctx, r.conn, head, held)
+	if errors.Is(err, continuity.ErrOtherLog) {
+		return InputError("The checkpoint is from another cluster or tenant.")
+	}
+	c.files[continuity.FileName] = bytes.NewBuffer(proof)
+	return err
 }
 
 // Name is the name of the record's directory.

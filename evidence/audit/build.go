@@ -13,10 +13,14 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/evidence"
+	"github.com/creto-systems/creto/evidence/continuity"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
+
+// LogFile is the name of the completeness file in an audit directory.
+const LogFile = logFile
 
 // Builder creates audit directories. A directory appears complete and verified, or not at all.
 type Builder struct {
@@ -103,7 +107,7 @@ func (b *Builder) Sample(ctx context.Context, population string, size int, seed,
 		if err := m.Check(); err != nil {
 			return err
 		}
-		inputs := []string{logFile, delegationsFile, namesFile}
+		inputs := []string{logFile, delegationsFile, namesFile, continuity.FileName}
 		for _, e := range from.outside {
 			inputs = append(inputs, outsideFile(e.leaf.Index), bodyFile(e.leaf.Index))
 		}

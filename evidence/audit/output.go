@@ -11,6 +11,8 @@ import (
 	"os"
 	"path"
 	"strings"
+
+	"github.com/creto-systems/creto/evidence/continuity"
 )
 
 // output receives the derived files. Its writers never fail: it remembers the first error, so that
@@ -72,7 +74,7 @@ var errAdded = errors.New("was added")
 // It ignores those that file managers and spreadsheets leave behind.
 func (d *directory) checkUnused() error {
 	return fs.WalkDir(d.root.FS(), ".", func(name string, e fs.DirEntry, err error) error {
-		if err != nil || e.IsDir() || d.used[name] {
+		if err != nil || e.IsDir() || d.used[name] || name == continuity.FileName {
 			return err
 		}
 		base := e.Name()

@@ -18,6 +18,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/creto-systems/creto/evidence/container"
+	"github.com/creto-systems/creto/evidence/continuity"
 	"github.com/creto-systems/creto/internal/durable"
 	"github.com/creto-systems/creto/ledger/verify"
 )
@@ -99,7 +100,7 @@ func CheckFiles(dir string, report *verify.Report, s *Summary) error {
 			return "", container.Fail(verify.ClassDamaged, err, advice)
 		}
 		for _, e := range entries {
-			if name := e.Name(); name != RecordFile && s.Files[name] == "" && !isFileManagers(name) {
+			if name := e.Name(); name != RecordFile && name != continuity.FileName && s.Files[name] == "" && !isFileManagers(name) {
 				return "", container.Fail(classExtraFile, fmt.Errorf("%q is not part of the record", name), "move it out of the directory and verify again")
 			}
 		}

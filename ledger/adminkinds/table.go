@@ -109,6 +109,7 @@ var table = map[string]Row{
 	"channel.remove":  {Recorded: 7, Mailed: 7, Confirmable: 7},
 	"channel.set":     {Recorded: 7, Mailed: 7, Confirmable: 7},
 	"channel.test":    {Confirmable: 7, Exempt: Always},
+	"checkpoint.mail": {Exempt: Always},
 	"expiry.digest":   {Exempt: Always},
 	"message.ack":     {Exempt: Always},
 	"message.close":   {Exempt: Always},

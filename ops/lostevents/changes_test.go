@@ -36,7 +36,7 @@ admin.tz admin.update.accept admin.update.enroll approval.comment approval.decid
 approval.request approval.review approval.standing approval.void approval.vote approval.withdraw
 approval.unchecked
 approver.confirm approver.session attestation.sandbox book.propose book.store budget.request
-change.accept change.chunk change.part change.request change.second channel.test control.statement
+change.accept change.chunk change.part change.request change.second channel.test checkpoint.mail control.statement
 control.statement.v2 customer.assign customer.set delegation.assign delegation.guard delegation.register
 delegation.subagent expiry.digest fund.open fund.topup identity.confirm identity.register
 inference.progress inference.reconcile inference.reprice inference.reserve inference.resolve

@@ -532,7 +532,7 @@ func TestEveryKindIsAdministrativeOrDelegable(t *testing.T) {
 		inference.progress inference.reserve inference.settle quota.account.customer quota.close quota.reserve quota.settle usage usage.external
 		mailbox.keys message.ack message.close message.open message.prekeys message.send
 		sandbox.budget sandbox.claim sandbox.create sandbox.extend sandbox.kill`)
-	onlyNodes := strings.Fields(`approval.unchecked approval.void attestation.sandbox budget.request expiry.digest inference.reprice sandbox.bind sandbox.node sandbox.offer sandbox.sample sandbox.stop sandbox.token sandbox.usage
+	onlyNodes := strings.Fields(`approval.unchecked approval.void attestation.sandbox budget.request checkpoint.mail expiry.digest inference.reprice sandbox.bind sandbox.node sandbox.offer sandbox.sample sandbox.stop sandbox.token sandbox.usage
 		stripe.batch stripe.entitled stripe.notice stripe.payment stripe.refresh stripe.sent supervision.gap control.statement control.statement.v2
 		change.chunk change.close change.request setup.operator supervision.tools`)
 	for _, k := range newOffice(t, level.Access).Log.Kinds() {

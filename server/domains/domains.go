@@ -116,6 +116,7 @@ func (d *Domains) Kinds() []ledger.Kind {
 	return slices.Concat(
 		d.Outbox.Wrap(withRuns(withTopics(products))),
 		d.Outbox.Wrap(expiry.EventKinds()),
+		d.Outbox.Wrap(notify.CheckpointKinds()),
 		d.Outbox.Kinds(),
 		update.Kinds(),
 		d.Outbox.Wrap(people),

@@ -139,6 +139,7 @@ var rightsTable = map[string]rightsRow{
 	"channel.remove":  {admins, `{"name":"c"}`},
 	"channel.set":     {admins, `{"name":"c","type":"webhook","config":$DIGEST}`},
 	"channel.test":    {admins, `{"name":"c"}`},
+	"checkpoint.mail": {nobody, `{"to":[$OWNER]}`},
 	"expiry.digest":   {nobody, `{"time":1,"groups":[{"kind":"agent","stage":"1d","count":1,"members":["hex:00000000000000000000000000000001"],"ends":[1]}]}`},
 	"outbox.callback": {nobody, `{"digest":$DIGEST}`},
 	"outbox.sent":     {nobody, `{"channel":"c","take":1,"results":[{"message":$MESSAGE}]}`},

@@ -166,6 +166,9 @@ func nodeConfig(f *spec.File, r *recovery.Data, i int, include spec.Include) dat
 	if f.TLS != nil {
 		c.APITLS = datadir.APITLSConfig{Cert: include("keys/tls.crt", f.TLS.CertFile), Key: include("keys/tls.key", f.TLS.KeyFile)}
 	}
+	if f.Witnesses != "" {
+		c.Witness.Policy = include(f.WitnessPolicy(), f.Witnesses)
+	}
 	if f.Mail != nil {
 		c.Channels.SMTPRelay = f.Mail.SMTP
 	}

@@ -32,6 +32,8 @@ const (
 	ProviderPrefix = "keys/provider-"
 	// OtherTenantPrefix begins the secrets of other tenants' identity providers.
 	OtherTenantPrefix = "keys/other-tenant-"
+	// WitnessesPrefix begins the name of the witness policy.
+	WitnessesPrefix = "keys/witnesses-"
 )
 
 // Files are a node's settings, by their slash-separated path in its directory.
@@ -126,7 +128,7 @@ func (f Files) current(dir string) (Files, error) {
 
 // RemoveUnused deletes the keys in dir that earlier settings had, and these do not.
 func (f Files) RemoveUnused(dir string) (err error) {
-	for _, prefix := range []string{RetiredKEKPrefix, ProviderPrefix, OtherTenantPrefix} {
+	for _, prefix := range []string{RetiredKEKPrefix, ProviderPrefix, OtherTenantPrefix, WitnessesPrefix} {
 		names, _ := fs.Glob(os.DirFS(dir), prefix+"*") // the pattern is valid
 		for _, name := range names {
 			if _, used := f[name]; !used {

@@ -19,6 +19,7 @@ import (
 	"github.com/creto-systems/creto/billing/pricebook/litellm"
 	"github.com/creto-systems/creto/internal/boundedfile"
 	"github.com/creto-systems/creto/internal/yamlfile"
+	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/server/datadir"
 	"github.com/creto-systems/creto/setup/nodeupdate"
 )
@@ -61,6 +62,9 @@ type File struct {
 	KeepSignatures time.Duration `yaml:"keep_signatures"`
 
 	LabelRepositories bool `yaml:"label_repositories"`
+
+	Witnesses    string `yaml:"witnesses"` // a policy file
+	witnessesSum [32]byte
 
 	// OtherTenants has the identity providers of tenants that setup does not manage.
 	OtherTenants []datadir.OIDCConfig `yaml:"other_tenants"`
@@ -234,6 +238,8 @@ func (f *File) validateFiles() error {
 		_, err := f.Mail.Config()
 		errs = append(errs, f.Require(err == nil || errors.Is(err, os.ErrNotExist), "mail", "%v", err))
 	}
+	limited("witnesses", &f.Witnesses, false, verify.MaxTrustSize)
+	errs = append(errs, f.validateWitnesses())
 	if !f.PricesURL() {
 		limited("prices", &f.Prices, len(f.Providers) > 0, MaxListSize)
 	}

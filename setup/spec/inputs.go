@@ -24,6 +24,7 @@ func (f *File) Inputs() (map[string]string, error) {
 	if !f.PricesURL() {
 		delete(written, "prices")
 	}
+	delete(written, "witnesses") // a path
 	inputs := map[string]string{}
 	var labels []string // pairs of a key such as providers[0], and its name for people
 	for key, value := range withoutPaths(written).(map[string]any) {

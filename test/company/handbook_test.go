@@ -141,14 +141,15 @@ func (h *handbook) monthEnd(t *testing.T) {
 func (h *handbook) audit(t *testing.T) {
 	auditor := h.people["auditor"]
 	h.run(t, "creto ledger trust")
-	h.run(t, "creto audit controls", "PASS")
+	auditor.write(t, "checkpoint.txt", auditor.awaitMail(t, "Checkpoint of the ledger").Body)
+	h.run(t, "creto audit controls", "PASS", "Besides the operator: your checkpoint")
 	wantRows(t, auditor.path("controls/approvals.csv"), "person arguments decided_by outcome",
 		`^engineer@example.com\|helm upgrade shop \.\|approver@example.com\|executed$`)
 	h.run(t, "creto audit population", "PASS")
 	h.run(t, "creto verify edited", "line 3")
 	h.run(t, "creto audit sample", "PASS")
 	h.run(t, "sha256sum")
-	h.run(t, "creto audit pack", "PASS")
+	h.run(t, "creto audit pack", "PASS", "Besides the operator: your checkpoint")
 	h.run(t, "creto ledger export")
 }
 

@@ -2,7 +2,8 @@
 
 // Command wasm is the program inside verify.html. It defines one global function:
 //
-//	cretoCheck(trust: Uint8Array, files: {name, bytes: Uint8Array}[], progress: (file, read) => void)
+//	cretoCheck(trust: Uint8Array, files: {name, bytes: Uint8Array}[], progress: (file, read) => void,
+//		checkpoint?: Uint8Array)
 //
 // The function returns an answer as JSON. Without files, it only describes the trust file.
 package main
@@ -11,11 +12,13 @@ import (
 	"context"
 	"encoding/hex"
 	"encoding/json"
+	"fmt"
 	"io"
 	"syscall/js"
 
 	"github.com/creto-systems/creto/cmd/verifypage/internal/check"
 	"github.com/creto-systems/creto/evidence"
+	"github.com/creto-systems/creto/evidence/continuity"
 	"github.com/creto-systems/creto/ledger/verify"
 )
 
@@ -29,7 +32,7 @@ type answer struct {
 
 func main() {
 	js.Global().Set("cretoCheck", js.FuncOf(func(_ js.Value, args []js.Value) any {
-		a, err := run(context.Background(), args[0], args[1], args[2])
+		a, err := run(context.Background(), args[0], args[1], args[2], append(args, js.Undefined())[3])
 		if err != nil {
 			a = answer{Error: err.Error()}
 		}
@@ -39,7 +42,7 @@ func main() {
 	select {} // the function stays callable as long as the page lives
 }
 
-func run(ctx context.Context, trustFile, list, progress js.Value) (answer, error) {
+func run(ctx context.Context, trustFile, list, progress, checkpoint js.Value) (answer, error) {
 	text, err := io.ReadAll(io.LimitReader(open(trustFile), verify.MaxTrustSize+1))
 	if err != nil {
 		return answer{}, err
@@ -49,11 +52,20 @@ func run(ctx context.Context, trustFile, list, progress js.Value) (answer, error
 		return answer{}, err
 	}
 	a := answer{LedgerID: hex.EncodeToString(trust.LedgerID[:]), Fingerprint: trust.Fingerprint(), Keys: len(trust.Logs) + len(trust.Witnesses)}
+	var held *continuity.Checkpoint
+	if checkpoint.Truthy() {
+		if text, err = io.ReadAll(io.LimitReader(open(checkpoint), continuity.MaxCheckpointFile+1)); err == nil {
+			held, err = continuity.ParseCheckpoint(text)
+		}
+		if err != nil {
+			return answer{}, fmt.Errorf("your checkpoint cannot be read: %w; %s", err, continuity.SaveHint)
+		}
+	}
 	files := make([]check.File, list.Length())
 	for i := range files {
 		files[i] = check.File{Name: list.Index(i).Get("name").String(), Content: open(list.Index(i).Get("bytes"))}
 	}
-	a.Files, err = check.Files(ctx, trust, files, func(file int, read uint64) { progress.Invoke(file, read) })
+	a.Files, err = check.Files(ctx, trust, held, files, func(file int, read uint64) { progress.Invoke(file, read) })
 	return a, err
 }
 

@@ -11,13 +11,14 @@ import (
 	"github.com/creto-systems/creto/ledger/verify"
 	message "github.com/creto-systems/creto/messaging/kind"
 	meter "github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/notify/channel"
 	"github.com/creto-systems/creto/notify/expiry"
 	oversight "github.com/creto-systems/creto/oversight/kind"
 	sandbox "github.com/creto-systems/creto/sandbox/kind"
 )
 
 var housekeeping = []string{
-	outbox.KindTake, outbox.KindSent, outbox.KindCallback, expiry.KindDigest, ledger.KindPruned, ledger.KindArchived,
+	outbox.KindTake, outbox.KindSent, outbox.KindCallback, expiry.KindDigest, channel.KindCheckpointMail, ledger.KindPruned, ledger.KindArchived,
 	oversight.Session, oversight.SignOut, oversight.Confirm, access.Person, access.Token, access.SignOut, workload.KindExchange,
 	access.Job, oversight.Causes,
 	meter.CallProgress, meter.LeaseExpired, meter.BookStore, meter.StripeBatch, meter.StripeSent, meter.StripeRefresh,

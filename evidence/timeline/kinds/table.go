@@ -20,6 +20,7 @@ import (
 	meter "github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/subaccount"
 	"github.com/creto-systems/creto/nhi/registry"
+	"github.com/creto-systems/creto/notify/channel"
 	"github.com/creto-systems/creto/notify/expiry"
 	"github.com/creto-systems/creto/oversight/control"
 	"github.com/creto-systems/creto/oversight/gap"
@@ -623,6 +624,8 @@ func newTable() map[string]Kind {
 			Action:   "change the kill switch", Family: "kill switch", Key: by("Agent")},
 
 		expiry.KindDigest: {Body: expiry.DigestBody{}},
+
+		channel.KindCheckpointMail: {Body: channel.CheckpointMailBody{}},
 
 		outbox.KindCallback: {Body: outbox.CallbackBody{}},
 		outbox.KindRemove: {Body: outbox.RemoveBody{},

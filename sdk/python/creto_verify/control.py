@@ -452,7 +452,7 @@ def check_directory(report: Report, directory: str) -> None:
     for name, digest in digests.items():
         if file_hash(os.path.join(directory, name))[1] != digest:
             raise damaged(f"{name}: it differs from what the record yields")
-    if extra := set(os.listdir(directory)) - {CONTROL_RECORD, *derived, *_FILE_MANAGER_FILES}:
+    if extra := set(os.listdir(directory)) - {CONTROL_RECORD, "proof.creto-continuity", *derived, *_FILE_MANAGER_FILES}:
         raise StepError("files", EXIT_MALFORMED, EXTRA_FILE, f"{min(extra)!r} is not part of the record")
     report.passed("files", f"the record yields {', '.join(digests)}, and no file was added")
     report.summary["not_checked"] = [*unchecked, "names"]

@@ -174,6 +174,8 @@ def _file(entry: dict, report: Report) -> str:
         f'<p class="v {css}">{verdict} ({_shown(report.kind)} file)</p>',
         f"<p>{entry['bytes']} bytes, SHA-256 <code>{entry['sha256']}</code></p>",
     ]
+    if report.outside and report.ok:
+        parts.insert(2, f"<p>{_shown(report.outside)}</p>")
     if report.failure is not None:
         f = report.failure
         parts.append(

@@ -90,6 +90,7 @@ class Report:
     summary: dict | None = None
     facts: list[tuple[str, str]] = field(default_factory=list)
     caveat: str = ""  # follows the verdict in the text
+    outside: str = ""  # who besides the operator vouches for a valid file
 
     @property
     def ok(self) -> bool:
@@ -144,6 +145,8 @@ class Report:
         for name, value in (("subject", self.subject), ("period", self.period), (summary_name, self.summary)):
             if value is not None and self.ok:
                 out[name] = value
+        if self.outside and self.ok:
+            out["outside"] = self.outside
         out["keys"] = [{"role": k.role, "name": k.name, "id": k.id, **({"time": k.time} if k.time else {})} for k in self.keys]
         if self.failure is not None:
             out["failure"] = {
@@ -160,6 +163,8 @@ class Report:
         if self.unsupported:
             return _printable([f"{self.verdict}  {self.file}", f"  nothing was checked: {self.steps[-1].detail}"])
         lines = [f"{self.verdict}  {self.file}  ({self.kind}){self.caveat}"]
+        if self.outside and self.ok:
+            lines.append(f"  {self.outside}")
         for s in self.steps:
             lines.append(f"  {'--  ' if s.skipped else 'ok  ' if s.ok else 'FAIL'} {s.name:<13} {s.detail}")
         if self.failure is not None:

@@ -33,7 +33,7 @@ from .trust import Trust
 
 _FORMAT_LINE = re.compile(rb"(creto-[a-z-]{1,40}/v[0-9]{1,4}|c2sp\.org/tlog-proof@v[0-9]{1,4})\n")
 _CONTAINER = re.compile(rb"[\xa4-\xb7]\x01[\x01-\x17]\x02")  # a map that starts with a version and a type
-_OTHER_FORMATS = {f"creto-{name}/v1" for name in ("backup", "cost", "invoice", "message-disclosure", "run", "sandbox")}
+_OTHER_FORMATS = {f"creto-{name}/v1" for name in ("backup", "continuity", "cost", "invoice", "message-disclosure", "run", "sandbox")}
 _NEWER = (
     "this file needs a newer version of Creto; upgrade and verify it again. "
     "If the latest version also rejects it, the file is damaged or invalid"
@@ -66,6 +66,7 @@ def verify_stream(report: Report, file: BinaryIO, trust: Trust, asked: Asked) ->
     checker = _Checker(report, trust, asked)
     try:
         checker.run(file)
+        report.outside = _outside(report, trust)
     except StepError as err:
         # A frame in the wrong place was written there: no damage makes one out of another.
         misplaced = report.kind == "completeness" and err.failure_class == MALFORMED
@@ -74,6 +75,17 @@ def verify_stream(report: Report, file: BinaryIO, trust: Trust, asked: Asked) ->
         elif checker.intact is False and not misplaced and err.failure_class != NOT_ASKED:
             err = StepError(err.step, err.exit_code, DAMAGED, err.detail)
         report.fail(err)
+
+
+def _outside(report: Report, trust: Trust) -> str:
+    """Who besides the operator vouches for a valid file. Only `creto verify` compares it with a mailed checkpoint."""
+    nodes = tuple(log.name.removesuffix("/spine") + "/node/" for log in trust.logs)
+    signed = {k.id for k in report.keys if k.role == "cosigner"}
+    names = [f"the witness {k.name}" for k in trust.witnesses.values() if not k.name.startswith(nodes) and k.key_id.hex() in signed]
+    if not names:
+        return "Nobody besides the operator vouches for this: no witness has cosigned it, and no checkpoint of yours was compared."
+    what = "at least one of its checkpoints" if report.kind in ("call", "approval") else "its checkpoint"
+    return f"Besides the operator: {what} is cosigned by {' and '.join(names)}; no checkpoint of yours was compared."
 
 
 class _Checker:

@@ -21,7 +21,7 @@ from tests.paths import TESTDATA, binary, vectors
 
 STRIDE = int(os.environ.get("CRETO_STRIDE", "0"))
 # What the two may say in words of their own: details, and the order in which a list of keys is built.
-FIELDS = ("kind", "ok", "statement", "not_proved", "as_of", "epoch", "test", "subject", "period", "keys")
+FIELDS = ("kind", "ok", "statement", "not_proved", "as_of", "epoch", "test", "subject", "period", "keys", "outside")
 
 
 def answer(report: dict) -> dict:

@@ -4,6 +4,7 @@ package mailpit
 import (
 	"cmp"
 	"encoding/json"
+	"io"
 	"net/http"
 	"os"
 	"os/exec"
@@ -88,6 +89,34 @@ func (s *Server) Messages(t testing.TB) []Message {
 		t.Fatalf("read mail: %v", err)
 	}
 	return list.Messages
+}
+
+// Source returns a mail as its .eml file.
+func (s *Server) Source(t testing.TB, m Message) string {
+	t.Helper()
+	return s.download(t, "/message/"+m.ID+"/raw")
+}
+
+// Attachment returns the only attachment of a mail.
+func (s *Server) Attachment(t testing.TB, m Message) string {
+	t.Helper()
+	var full struct{ Attachments []struct{ PartID string } }
+	if err := s.get("/message/"+m.ID, &full); err != nil || len(full.Attachments) != 1 {
+		t.Fatalf("got %d attachments, %v, want one", len(full.Attachments), err)
+	}
+	return s.download(t, "/message/"+m.ID+"/part/"+full.Attachments[0].PartID)
+}
+
+func (s *Server) download(t testing.TB, path string) string {
+	t.Helper()
+	resp, err := http.Get(s.API + "/api/v1" + path)
+	expect.NoError(t, err)
+	defer resp.Body.Close()
+	body, err := io.ReadAll(resp.Body)
+	if err != nil || resp.StatusCode != http.StatusOK {
+		t.Fatalf("GET %s: got %s, %v", path, resp.Status, err)
+	}
+	return string(body)
 }
 
 // Await waits for a mail to an address whose subject or body contains text.

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"mime"
+	"mime/multipart"
 	"mime/quotedprintable"
 	"net"
 	"net/mail"
@@ -18,7 +19,7 @@ import (
 	"testing"
 )
 
-// A Mail is a plain-text message, with its subject and body decoded.
+// A Mail is a plain-text message, with its subject and body decoded. It has no attachments.
 type Mail struct{ To, Subject, Body string }
 
 // Server is a running mail server. Its methods are safe for concurrent use.
@@ -99,7 +100,16 @@ func (s *Server) receive(c *textproto.Conn) error {
 	if err != nil {
 		return err
 	}
-	body, err := io.ReadAll(quotedprintable.NewReader(m.Body))
+	text := m.Body
+	if _, params, _ := mime.ParseMediaType(m.Header.Get("Content-Type")); params["boundary"] != "" {
+		if text, err = multipart.NewReader(m.Body, params["boundary"]).NextRawPart(); err != nil {
+			return err
+		}
+	}
+	body, err := io.ReadAll(quotedprintable.NewReader(text))
+	if err == nil {
+		_, err = io.Copy(io.Discard, m.Body) // the attachments
+	}
 	if err != nil {
 		return err
 	}

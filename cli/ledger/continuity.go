@@ -1,0 +1,141 @@
+package ledger
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"github.com/spf13/cobra"
+
+	"github.com/creto-systems/creto/cli/cmdenv"
+	"github.com/creto-systems/creto/cli/exit"
+	"github.com/creto-systems/creto/evidence"
+	"github.com/creto-systems/creto/evidence/audit"
+	"github.com/creto-systems/creto/evidence/continuity"
+	"github.com/creto-systems/creto/evidence/controls"
+	"github.com/creto-systems/creto/internal/boundedfile"
+	"github.com/creto-systems/creto/internal/durable"
+	"github.com/creto-systems/creto/ledger/verify"
+	"github.com/creto-systems/creto/nhi"
+	creto "github.com/creto-systems/creto/sdk/go"
+)
+
+// heldCheckpoint is the flag --checkpoint.
+type heldCheckpoint struct {
+	path       string
+	checkpoint *continuity.Checkpoint // nil without the flag
+}
+
+func (h *heldCheckpoint) addExportFlag(c *cobra.Command) {
+	c.Flags().StringVar(&h.path, "checkpoint", "", "add the proof that the log continues the checkpoint in this mail or attachment")
+}
+
+// read reads the flag's file. Unless tenant is zero, the checkpoint must be of that tenant.
+func (h *heldCheckpoint) read(c *cobra.Command, tenant nhi.ID) error {
+	if !c.Flags().Changed("checkpoint") {
+		return nil
+	}
+	if h.path == "" { // as from an unset variable
+		return exit.UsageError(errors.New("--checkpoint is empty"), continuity.SaveHint)
+	}
+	file, err := boundedfile.Read(h.path, continuity.MaxCheckpointFile)
+	if err != nil {
+		return exit.LocalError(fmt.Errorf("read checkpoint: %w", err), continuity.SaveHint)
+	}
+	if h.checkpoint, err = continuity.ParseCheckpoint(file); err != nil {
+		return &exit.Failure{Code: exit.Malformed, Err: fmt.Errorf("read checkpoint %s: %w", h.path, err), Hints: []string{continuity.SaveHint}}
+	}
+	if !tenant.IsZero() && h.checkpoint.Tenant != tenant {
+		return exit.UsageError(fmt.Errorf("%s is a checkpoint of tenant %s, not of %s", h.path, h.checkpoint.Tenant, tenant))
+	}
+	return nil
+}
+
+// exportFiles returns the file with the head of the export at path, and the place of its proof.
+func exportFiles(path string) (export, proof string) {
+	switch {
+	case controls.IsDirectory(path):
+		return filepath.Join(path, controls.RecordFile), filepath.Join(path, continuity.FileName)
+	case audit.IsDirectory(path):
+		return filepath.Join(path, audit.LogFile), filepath.Join(path, continuity.FileName)
+	case filepath.Base(path) == controls.RecordFile, filepath.Base(path) == audit.LogFile && audit.IsDirectory(filepath.Dir(path)):
+		return path, filepath.Join(filepath.Dir(path), continuity.FileName)
+	}
+	return path, path + continuity.Extension
+}
+
+// addProof completes the new export at path. It removes an export that gets no proof, so that the
+// command can be repeated. An export that conflicts with the checkpoint stays, as evidence.
+func (h *heldCheckpoint) addProof(ctx context.Context, env *cmdenv.Env, path string) error {
+	if h.checkpoint == nil {
+		return nil
+	}
+	var agreement *continuity.Agreement
+	var failure *verify.Failure
+	exportPath, proofPath := exportFiles(path)
+	err := env.Call(ctx, func(ctx context.Context, cl *creto.Client) error {
+		export, err := os.Open(exportPath)
+		if err != nil {
+			return exit.LocalError(err)
+		}
+		defer export.Close()
+		head, err := continuity.ReadHead(export)
+		if err != nil {
+			return err
+		}
+		proof, trust, err := continuity.Fetch(ctx, cl, head, h.checkpoint)
+		if err != nil {
+			return err
+		}
+		agreement, failure = continuity.Compare(head, h.checkpoint, proof, trust)
+		return durable.ReplaceAndSync(proofPath, proof, durable.Private)
+	})
+	switch {
+	case err != nil:
+		return errors.Join(err, os.RemoveAll(path))
+	case failure != nil:
+		return &exit.Failure{Code: failure.ExitCode, Err: errors.New(failure.Detail), Hints: []string{path + " and " + proofPath + " are written", failure.Advice}}
+	}
+	for _, r := range agreement.Restores {
+		env.Infof("warning: since your checkpoint, %s", r)
+	}
+	env.Infof("%s has the proof for your %s; pass the same --checkpoint to creto verify", proofPath, h.checkpoint)
+	return nil
+}
+
+// copyProof gives a directory the proof of the export that it was built from, if that has one.
+func copyProof(export, dir string) error {
+	_, path := exportFiles(export)
+	proof, err := boundedfile.Read(path, continuity.MaxProofFile)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err == nil {
+		err = durable.CreateFile(filepath.Join(dir, continuity.FileName), proof)
+	}
+	if err != nil {
+		return exit.LocalError(fmt.Errorf("copy continuity proof: %w", err))
+	}
+	return nil
+}
+
+// compare compares the valid evidence at path with the checkpoint, if there is one.
+func (h *heldCheckpoint) compare(res *evidence.Result, path string, t *verify.Trust) error {
+	if h.checkpoint == nil {
+		return nil
+	}
+	exportPath, proofPath := exportFiles(path)
+	export, err := os.Open(exportPath)
+	if err != nil {
+		return fmt.Errorf("open export: %w", err)
+	}
+	defer export.Close()
+	proof, err := boundedfile.Read(proofPath, continuity.MaxProofFile)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("read continuity proof: %w", err)
+	}
+	return res.Compare(h.checkpoint, export, proof, t)
+}
