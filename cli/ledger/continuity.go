@@ -67,9 +67,9 @@ func exportFiles(path string) (export, proof string) {
 	return path, path + continuity.Extension
 }
 
-// addProof completes the new export at path. It removes an export that gets no proof, so that the
-// command can be repeated. An export that conflicts with the checkpoint stays, as evidence.
-func (h *heldCheckpoint) addProof(ctx context.Context, env *cmdenv.Env, path string) error {
+// addProof completes the new export at path. Without a proof, it removes the export and the command's
+// other new files, so that it can be repeated. An export that conflicts with the checkpoint stays, as evidence.
+func (h *heldCheckpoint) addProof(ctx context.Context, env *cmdenv.Env, path string, others ...string) error {
 	if h.checkpoint == nil {
 		return nil
 	}
@@ -95,7 +95,10 @@ func (h *heldCheckpoint) addProof(ctx context.Context, env *cmdenv.Env, path str
 	})
 	switch {
 	case err != nil:
-		return errors.Join(err, os.RemoveAll(path))
+		for _, name := range append(others, path) {
+			err = errors.Join(err, os.RemoveAll(name)) // it ignores an empty name
+		}
+		return err
 	case failure != nil:
 		return &exit.Failure{Code: failure.ExitCode, Err: errors.New(failure.Detail), Hints: []string{path + " and " + proofPath + " are written", failure.Advice}}
 	}

@@ -199,7 +199,7 @@ file can contain secrets and personal data, and erasure does not reach it.`,
 			if err != nil {
 				return err
 			}
-			return o.held.addProof(c.Context(), env, o.out)
+			return o.held.addProof(c.Context(), env, o.out, o.arguments)
 		},
 	}
 	f := c.Flags()

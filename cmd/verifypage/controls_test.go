@@ -3,12 +3,39 @@ package main
 import (
 	"bytes"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/creto-systems/creto/oversight/control"
 )
+
+// testCheckpoint compares the records of TestMailedCheckpoint with its mail.
+func testCheckpoint(t *testing.T, c *chromium) {
+	const dir = "../../evidence/testdata/continuity/"
+	shown := func() string { return c.eval("document.querySelector('main').innerText").(string) }
+	verify := func(name, trust string) string {
+		return c.verify(dir+trust, dir+name+"/record.creto-control", dir+name+"/proof.creto-continuity")
+	}
+	if verdict := verify("honest", "trust.txt"); !strings.HasPrefix(verdict, "NOT CHECKED") || !strings.Contains(shown(), "no checkpoint of yours was compared") {
+		t.Errorf("without a checkpoint, got:\n%s", shown())
+	}
+	c.give(func() { c.choose("checkpoint", must(filepath.Abs(dir+"second.eml"))) })
+	for _, want := range []struct{ name, trust, verdict, text string }{
+		{"forked", "trust.txt", "FAILED", "the log does not continue your checkpoint"},
+		{"dropped", "new-trust.txt", "FAILED", "a restore that the admins signed has dropped your checkpoint"},
+		{"honest", "trust.txt", "PASS, the file is valid", "vouches for the log's first"},
+	} {
+		if verdict := verify(want.name, want.trust); !strings.HasPrefix(verdict, want.verdict) || !strings.Contains(shown(), want.text) {
+			t.Errorf("%s: want %s and %q in:\n%s", want.name, want.verdict, want.text, shown())
+		}
+	}
+	c.checkLayout("page-checkpoint")
+	c.give(func() {
+		c.eval("{ const i = document.getElementById('checkpoint'); i.value = ''; i.dispatchEvent(new Event('change')); }")
+	})
+}
 
 // testControlRecord checks that the page lists a record's escapes, and fails a changed record.
 func testControlRecord(t *testing.T, c *chromium, write func(string, []byte) string) {

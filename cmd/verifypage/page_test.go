@@ -269,5 +269,6 @@ func TestPage(t *testing.T) {
 	testSharedSet(t, c, 12)
 	testSummaries(t, c)
 	testControlRecord(t, c, write)
+	testCheckpoint(t, c)
 	testUnchecked(t, c, write)
 }
