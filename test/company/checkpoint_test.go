@@ -194,6 +194,7 @@ func (s *mailedHeads) mailOnce(t *testing.T) {
 		s.want(t, 0, fmt.Sprint("audit controls --out history-", i))
 	}
 	otto := s.hireInto(t, "otto", "audit")
+	otto.signIn(t)
 	s.odile.write(t, "second.eml", s.inbox.Source(t, s.inbox.Await(t, address(otto.name), checkpointSubject)))
 	sent := map[string]bool{}
 	for _, m := range s.inbox.Messages(t) {
