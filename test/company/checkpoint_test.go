@@ -92,6 +92,12 @@ func (s *mailedHeads) want(t *testing.T, code int, command string, parts ...stri
 	return s.odile.wantFailure(t, code, command, parts...)
 }
 
+// seal adds an epoch, which an export that ends now needs.
+func (s *mailedHeads) seal(t *testing.T) {
+	t.Helper()
+	s.odile.creto(t, "audit", "population", "--out", t.TempDir()+"/all")
+}
+
 func (s *mailedHeads) agree(t *testing.T) {
 	o := s.odile
 	o.creto(t, "ledger", "export", "--out", "earlier.creto-complete")
@@ -159,7 +165,7 @@ func (s *mailedHeads) witnessed(t *testing.T) {
 	end := find(t, s.want(t, 0, "verify log.creto-complete"), `as of:\s+(\S+)`)
 	expect.Eventually(t, "a witnessed export", func() error {
 		_ = os.Remove(s.odile.path("witnessed.creto-complete"))
-		s.want(t, 0, "audit controls --out "+t.TempDir()+"/busy") // so the newest checkpoint has no cosignature yet
+		s.seal(t) // so the newest checkpoint has no cosignature yet
 		s.want(t, 0, "ledger export --out witnessed.creto-complete --to "+end)
 		if printed := s.want(t, 0, "verify witnessed.creto-complete", notCompared); !strings.Contains(printed, "cosigned by the witness witness.example") {
 			return fmt.Errorf("got %s", printed)
@@ -190,9 +196,6 @@ func (s *mailedHeads) restartAll(t *testing.T, script string) {
 func (s *mailedHeads) mailOnce(t *testing.T) {
 	s.operator.clusterAdmin.creto(t, "cluster", "backup", "--out", "early.creto-backup", "--keyring", "early.creto-keyring")
 	s.restartAll(t, `cp -a "$0" "$0.snapshot"`)
-	for i := range 3 {
-		s.want(t, 0, fmt.Sprint("audit controls --out history-", i))
-	}
 	otto := s.hireInto(t, "otto", "audit")
 	otto.signIn(t)
 	s.odile.write(t, "second.eml", s.inbox.Source(t, s.inbox.Await(t, address(otto.name), checkpointSubject)))
@@ -223,7 +226,7 @@ func (s *mailedHeads) rollBack(t *testing.T) {
 
 	t.Log("The copy continues until it is longer than the checkpoint.")
 	for size := 0; size <= mailed; {
-		s.want(t, 0, "audit controls --out "+t.TempDir()+"/more")
+		s.seal(t)
 		size, err = strconv.Atoi(strings.TrimSpace(s.odile.creto(t, "ledger", "checkpoint", "--heights", "-q")))
 		expect.NoError(t, err)
 	}
