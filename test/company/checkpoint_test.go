@@ -35,6 +35,7 @@ type mailedHeads struct {
 	*company
 	inbox *mailpit.Server
 	odile *person
+	hired time.Time // before her first mail
 }
 
 // TestMailedCheckpoint compares exports with the checkpoints that auditors get from a real mail server.
@@ -46,6 +47,7 @@ func TestMailedCheckpoint(t *testing.T) {
 		c.operator.edit(t, "prices: ", "witnesses: witnesses.txt\nprices: ")
 		c.operator.write(t, "witnesses.txt", startWitness(t))
 	})
+	s.hired = time.Now()
 	s.odile = s.hireInto(t, "odile", "audit")
 	// Her CLI must not be what notices the rollback.
 	s.odile.shell = s.odile.with("CRETO_HEADS=off")
@@ -100,7 +102,6 @@ func (s *mailedHeads) seal(t *testing.T) {
 
 func (s *mailedHeads) agree(t *testing.T) {
 	o := s.odile
-	o.creto(t, "ledger", "export", "--out", "earlier.creto-complete")
 	mail := s.inbox.Await(t, address(o.name), checkpointSubject)
 	o.write(t, "first.eml", s.inbox.Source(t, mail))
 	o.write(t, "attachment.txt", s.inbox.Attachment(t, mail))
@@ -127,7 +128,7 @@ func (s *mailedHeads) agree(t *testing.T) {
 	s.want(t, 14, "verify attachment.txt", "--checkpoint attachment.txt")
 
 	t.Log("A checkpoint from after a period covers all of it.")
-	s.want(t, 0, "ledger export --checkpoint first.eml --out past.creto-complete --to "+find(t, s.want(t, 0, "verify earlier.creto-complete"), `as of:\s+(\S+)`))
+	s.want(t, 0, "ledger export --checkpoint first.eml --out past.creto-complete --to "+s.hired.UTC().Format(time.RFC3339Nano))
 	s.want(t, 0, "verify past.creto-complete --checkpoint first.eml", "vouches for the whole export")
 }
 
