@@ -44,6 +44,8 @@ type Config struct {
 	OutlineChange func(*approvalapi.State, *changes.Request) (sentences []string)
 	// Weakenings returns what the control record would mark about a request that one admin has confirmed.
 	Weakenings func(context.Context, *approvalapi.State, *changes.Request) ([]control.Change, error)
+	// Checkpoints supplies the auditors' daily mail.
+	Checkpoints CheckpointSource
 	// MayReadSettings reports whether the caller of an RPC may see addresses.
 	MayReadSettings func(context.Context) bool
 	Logger          *slog.Logger
@@ -145,6 +147,9 @@ func (s *Service) Send(ctx context.Context, d *outbox.Delivery) (report outbox.R
 		n.people = slices.DeleteFunc(n.people, func(p person) bool { return slices.Contains(d.Message.Reached, p.id) })
 		return nil
 	})
+	if err == nil && unusable == nil && d.Message.Topic == topicCheckpoint {
+		err = n.describeCheckpoint(ctx, s.cfg.Checkpoints) // it can wait, so it must not hold the state
+	}
 	switch {
 	case err != nil:
 		return report, err
@@ -164,6 +169,9 @@ func (s *Service) Send(ctx context.Context, d *outbox.Delivery) (report outbox.R
 
 // onlyByMail reports whether a topic is for e-mail channels alone.
 func onlyByMail(topic string) bool {
+	if topic == topicCheckpoint {
+		return true
+	}
 	return slices.Contains([]string{topicControl, topicEscapes, topicTools, topicChange, topicPrices, topicBlocked, topicInvitation}, topic)
 }
 
