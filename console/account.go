@@ -23,6 +23,8 @@ type accountView struct {
 	PersonURL      string // of the page on which an admin invites the person
 	CanConnect     bool   // to an MCP server
 	Next           string // the page to open after adding a passkey, or ""
+
+	LastNeededPasskey bool // see isLastNeededPasskey
 }
 
 func (c *Console) accountPage(r *request) error {
@@ -33,6 +35,7 @@ func (c *Console) accountPage(r *request) error {
 		entry := people.Get(s.View, r.Human)
 		view.Approver, _ = s.Approver(r.Human) // a session always has a human
 		view.TestLedger, view.PasskeysFull = people.TestLedger(s.View), len(entry.Passkeys) >= kind.MaxPasskeys
+		view.LastNeededPasskey = isLastNeededPasskey(s.View, r.Human)
 		view.AwayUnsigned = entry.AwayAssurance < kind.AssurancePasskey
 		if view.GetSubstitute() != "" {
 			view.SubstituteName = identityName(s, entry.Substitute)
@@ -81,6 +84,12 @@ func (c *Console) revokePasskey(r *request) error {
 	index, err := strconv.ParseUint(r.PostForm.Get("index"), 10, 64)
 	if err != nil {
 		return failure(http.StatusBadRequest, "Choose a passkey.")
+	}
+	err = c.cfg.Approvals.Current(r.Context(), r.Tenant, func(s *approvalapi.State) error {
+		return r.guardSecondAdmin(isLastNeededPasskey(s.View, r.Human))
+	})
+	if err != nil {
+		return err
 	}
 	if _, err := c.commit(r, &kind.RevokePasskeyBody{Human: r.Human, Passkey: index}); err != nil {
 		return err

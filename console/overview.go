@@ -34,7 +34,8 @@ type overviewPage struct {
 	Expiring  *card[expiringSummary]
 	Health    *card[*report.Health]
 	Checklist *card[*checklist]
-	Hidden    []string // the tasks of the permissions that omitted cards need
+	Admins    *card[string] // see readAdminProblem
+	Hidden    []string      // the tasks of the permissions that omitted cards need
 }
 
 // loadCard reads a card, and keeps a failure within it.
@@ -65,6 +66,7 @@ func (c budgetPages) showOverview(r *request) error {
 		Calls:     loadCard(c.Console, r, readSpend, c.summarizeUnresolved),
 		Expiring:  loadCard(c.Console, r, readAgents, c.summarizeExpiring),
 		Checklist: loadCard(c.Console, r, signedIn, c.readChecklist),
+		Admins:    loadCard(c.Console, r, confirmChanges, c.readAdminProblem),
 	}
 	for _, need := range []permission{readBudgets, readRequests, readDenials, readSpend, readAgents} {
 		if !need.allows(r.session) {

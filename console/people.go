@@ -184,6 +184,8 @@ type personView struct {
 	personEntry
 	Rights peopleRights
 	Self   bool
+	// NeededAdmin means that no two admins could confirm a protected change without the person.
+	NeededAdmin bool
 
 	Holders []personEntry // who else can have the person's credentials; with only an ID and a name
 	MailsTo string        // the address to which the reader's invitation would go, if it is mailed
@@ -221,6 +223,7 @@ func (c *Console) loadPerson(r *request) (view personView, err error) {
 			return errNotFound
 		}
 		view.Rights = peopleRightsOf(state, r.Roles)
+		view.NeededAdmin = people.LeavesOneAdmin(state.View, id)
 		view.Holders = mentionPeople(state, people.Get(state.View, id).Holders)
 		view.MailsTo = invitee{id: id}.mailAddress(state, r.Human)
 		return nil

@@ -179,6 +179,9 @@ func (c *Console) setPersonRoles(r *request, person personView) error {
 		if next == person.Roles {
 			return nil
 		}
+		if err := r.guardSecondAdmin(person.NeededAdmin && !next.Has(roles.TenantAdmin)); err != nil {
+			return err
+		}
 		return e.SetRoles(ctx, person.ID, list)
 	})
 }
@@ -233,6 +236,9 @@ func (c *Console) revokePersonPasskey(r *request, person personView) error {
 		index, err := strconv.ParseUint(r.PostForm.Get("index"), 10, 64)
 		if err != nil || !slices.ContainsFunc(person.GetPasskeys(), func(p *cretov1.PasskeyInfo) bool { return p.GetIndex() == index }) {
 			return failure(http.StatusBadRequest, "This person has no such passkey. Reload the page.")
+		}
+		if err := r.guardSecondAdmin(person.NeededAdmin && len(person.GetPasskeys()) == 1); err != nil {
+			return err
 		}
 		return e.Submit(ctx, &kind.RevokePasskeyBody{Human: person.ID, Passkey: index})
 	})

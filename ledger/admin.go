@@ -94,7 +94,8 @@ func (*adminHandler) Name() string { return adminName }
 
 // Tables are the ledger's own, and the registry's: adding a node registers an identity.
 func (h *adminHandler) Tables() []Table {
-	return append((&identityHandler{}).Tables(), store.TableTenants, store.TableTenantID, store.TableTokens, store.TableJoin, store.TableMembers, store.TableRoles, store.TableLimits)
+	return append((&identityHandler{}).Tables(), store.TableTenants, store.TableTenantID, store.TableTokens, store.TableJoin, store.TableMembers, store.TableRoles, store.TableLimits,
+		TableTwoAdminsStart)
 }
 
 // Expire is never called.

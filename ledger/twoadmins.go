@@ -29,8 +29,36 @@ func TwoAdmins(v View) bool {
 	if v.Active() < level.TwoAdmins {
 		return false
 	}
-	_, ok := v.Get(store.TableTenants, twoAdminsKey)
-	return ok
+	if _, ok := v.Get(store.TableTenants, twoAdminsKey); ok {
+		return true
+	}
+	start, _ := GetTwoAdminsStart(v)
+	return start.Index != 0
+}
+
+// TableTwoAdminsStart has a [TwoAdminsStart] under an empty key. Package twoadmins writes it, and
+// [KindTenantTwoAdmins] deletes it.
+const TableTwoAdminsStart Table = 0xad
+
+// TwoAdminsStart exists if a tenant has asked for the rule of two admins to start by itself.
+type TwoAdminsStart struct {
+	Index uint64 `cbor:"1,keyasint,omitzero"` // of the event that started the rule; 0 while it waits
+}
+
+// GetTwoAdminsStart returns the zero value and false if the tenant has not asked for that.
+func GetTwoAdminsStart(v View) (TwoAdminsStart, bool) {
+	if v.Active() >= level.DefaultTwoAdmins {
+		if start, ok := getRow[TwoAdminsStart](v, TableTwoAdminsStart, nil); ok {
+			return *start, true
+		}
+	}
+	return TwoAdminsStart{}, false
+}
+
+// TwoAdminsWaits reports whether the rule is wanted, and has not started yet.
+func TwoAdminsWaits(v View) bool {
+	start, wanted := GetTwoAdminsStart(v)
+	return wanted && start.Index == 0
 }
 
 // ByTwoAdmins reports whether two tenant admins have confirmed an event.
@@ -41,8 +69,11 @@ func setTwoAdmins(v View, ev *Event, b *TenantTwoAdminsBody) Decision {
 	if !ByTwoAdmins(v, ev) && (b.Enabled || !byAuthority) {
 		return refusal(verify.OutcomeUnauthorized)
 	}
-	row := Write{Table: store.TableTenants, Key: twoAdminsKey, Value: []byte{rowVersion}, Delete: !b.Enabled}
-	return Decision{Writes: []Write{row}}
+	writes := []Write{{Table: store.TableTenants, Key: twoAdminsKey, Value: []byte{rowVersion}, Delete: !b.Enabled}}
+	if _, wanted := GetTwoAdminsStart(v); wanted {
+		writes = append(writes, Write{Table: TableTwoAdminsStart, Delete: true})
+	}
+	return Decision{Writes: writes}
 }
 
 // adminsManageData reports whether an erasure, a retention period or a legal hold has the admins that

@@ -66,7 +66,6 @@ func (s *Setup) planTenant(ctx context.Context, leader hosts.Probe) (*tenant.Pla
 			Blocked:    report(finding{kind: blocked}),
 		},
 		Ask:        s.Offer,
-		TrustNames: s.TrustNames,
 		Login:      s.Login,
 		Emergency:  s.Emergency,
 		Invite:     invite,

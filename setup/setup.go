@@ -41,8 +41,7 @@ type Config struct {
 	Until time.Time
 	// Overwrite and Unlock are as in [tenant.Turn].
 	Overwrite, Unlock bool
-	// TrustNames, Emergency, Invite and Login are as in [tenant.Config].
-	TrustNames        bool
+	// Emergency, Invite and Login are as in [tenant.Config].
 	Emergency, Invite string
 	Login             func(ctx context.Context, tenant nhi.ID) (string, error)
 	// NewPassphrase asks for the passphrase that a rotation sets.

@@ -10,8 +10,9 @@ import (
 	"github.com/creto-systems/creto/oversight/kind"
 )
 
-// Whoever has seen an invitation's link could have redeemed it. Under the rule of two admins, they
-// therefore count as a holder of the invited person's credentials, for good.
+// Whoever has seen an invitation's link could have redeemed it. They therefore count as a holder of
+// the invited person's credentials, for good. That has an effect only under the rule of two admins, and
+// below level.DefaultTwoAdmins it is recorded only then.
 
 // maxHolders is how many other people can count as holders of one person's credentials.
 const maxHolders = 64
@@ -41,15 +42,19 @@ func (a *Approver) HasSignedIn() bool {
 	return len(a.Passkeys) > 0 || a.Subject != (nhi.Digest{}) || a.HadPasskey
 }
 
+// recordsHolders reports whether an enrollment records who saw its invitation.
+func recordsHolders(v ledger.View) bool {
+	return v.Active() >= level.DefaultTwoAdmins || ledger.TwoAdmins(v)
+}
+
 // SameHuman reports whether one human can act both as a person and as one of ids. That is so for joined
 // identities and, under the rule of two admins, for identities that share a holder.
 func SameHuman(v ledger.View, person nhi.ID, ids ...nhi.ID) bool {
-	if registry.SamePerson(ledger.RegistryView(v), person, ids...) {
-		return true
-	}
-	if !ledger.TwoAdmins(v) {
-		return false
-	}
+	return registry.SamePerson(ledger.RegistryView(v), person, ids...) || ledger.TwoAdmins(v) && ShareHolder(v, person, ids...)
+}
+
+// ShareHolder is what SameHuman reports once the rule of two admins is on.
+func ShareHolder(v ledger.View, person nhi.ID, ids ...nhi.ID) bool {
 	own := holdersOf(v, person)
 	return slices.ContainsFunc(ids, func(id nhi.ID) bool {
 		return slices.ContainsFunc(holdersOf(v, id), func(holder nhi.ID) bool {

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/creto-systems/creto/access/change"
+	"github.com/creto-systems/creto/access/people"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/refusal"
 	"github.com/creto-systems/creto/ledger/verify"
@@ -39,6 +40,8 @@ type Effects struct {
 	Agents    []nhi.ID         // the other agents and services that would stop
 	Blocked   []Blocked        // by a limit; none of the above
 	Refusals  []Refusal        // the effects of those events are not included
+	// LeavesOneAdmin means that no two admins could then confirm a protected change.
+	LeavesOneAdmin bool
 }
 
 // Refusal says why the ledger would refuse an event.
@@ -117,6 +120,8 @@ func (p *preview) run(ctx context.Context, events []change.Event) (err error) {
 	if last < 0 {
 		return nil
 	}
+	p.LeavesOneAdmin = ledger.TwoAdmins(p.View) && people.HasPair(p.View, people.Confirmers(p.View)) &&
+		!people.HasPair(p.after, people.Confirmers(p.after))
 	return p.findStops(ctx)
 }
 

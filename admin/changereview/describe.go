@@ -16,6 +16,7 @@ import (
 	"github.com/creto-systems/creto/nhi/registry"
 	"github.com/creto-systems/creto/oversight/approvalapi"
 	oversight "github.com/creto-systems/creto/oversight/kind"
+	"github.com/creto-systems/creto/oversight/twoadmins"
 )
 
 // Step describes one event.
@@ -157,6 +158,9 @@ func actionOf(e *event) string {
 		return either(b.Resume, "clear the kill switch of "+whom, "stop "+whom+" with the kill switch")
 	case *ledger.TenantTwoAdminsBody:
 		return either(b.Enabled, "require two admins for every protected change", "stop requiring two admins, so that one is enough for any change")
+	case *twoadmins.WantBody:
+		return either(b.Wanted, "require two admins for every protected change, once two admins have passkeys",
+			"cancel the start of the rule of two admins, so that one stays enough for any change")
 	case *request.SettingsBody:
 		return either(b.Enabled, Action(e.Kind), "forbid change requests, and set the proposers")
 	case *meterkind.CloseAccountBody:

@@ -13,6 +13,7 @@ import (
 	meterkind "github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/oversight/approvalapi"
+	"github.com/creto-systems/creto/oversight/approvers"
 	"github.com/creto-systems/creto/oversight/control"
 	oversightkind "github.com/creto-systems/creto/oversight/kind"
 )
@@ -70,6 +71,9 @@ func (p *Plan) Review(ctx context.Context, state *approvalapi.State, by Reviewer
 	}
 	if err != nil {
 		r.Warnings = append(r.Warnings, fmt.Sprintf("This request may weaken the control or stop agents in ways that are not shown: %v.", err))
+	}
+	if effects.LeavesOneAdmin {
+		r.Warnings = append(r.Warnings, "This leaves one admin. Unless that is urgent, add the successor first: "+approvers.OneAdminLeft+".")
 	}
 	r.addChanges(either(cmp.Or(by.Reader, by.Admin) == by.Admin, "You", d.name(by.Admin)), effects.Changes)
 	r.addStops("workload", len(effects.Workloads), func(i int) string { return quoted(effects.Workloads[i]) })

@@ -101,7 +101,7 @@ var rules = []rule{
 		"access.scim_group", "access.scim_link", "access.scim_member", "access.sender_token", "access.sign_out", "access.token",
 		"admin.archive.loss", "admin.erase.subject", "admin.erase.tenant", "admin.hold.release", "admin.hold.set", "admin.read_token.add",
 		"admin.read_token.remove", "admin.retention.set", "admin.role.set", "admin.tenant.delegate", "admin.tenant.member_default",
-		"admin.tenant.strict", "admin.tenant.two_admins",
+		"admin.tenant.strict", "admin.tenant.two_admins", "setup.two_admins",
 		"approval.standing.revoke", "approval.void", "approval.withdraw",
 		"approver.away", "approver.confirm", "approver.enroll", "approver.passkey.revoke", "approver.session", "approver.signout",
 		"book.activate", "book.mark", "book.propose", "book.store",

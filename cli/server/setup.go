@@ -26,7 +26,7 @@ import (
 
 // NewSetupCmd returns the "creto setup" command.
 func NewSetupCmd(env *cmdenv.Env) *cobra.Command {
-	var yes, strict, strictNames, testRestore bool
+	var yes, strict, testRestore bool
 	var backup, until, export, monitor, newPassphraseFile string
 	var cfg setup.Config
 	c := &cobra.Command{
@@ -37,7 +37,7 @@ func NewSetupCmd(env *cmdenv.Env) *cobra.Command {
   hosts: [10.0.0.11, 10.0.0.12, 10.0.0.13]
   tls: {cert_file: tls.crt, key_file: tls.key}
   sign_in: {issuer: "https://login.example.org", client_id: creto, client_secret_file: oidc.secret}
-  admins: [ada]
+  admins: [ada, bob, cleo]
   backups: s3://example-backups/creto?region=eu-west-1
   prices: prices.json
   providers:
@@ -54,7 +54,8 @@ it or drains and restarts it, and restores its settings if it fails. Without the
 commands, and you run setup again after them.
 
 After "creto login URL --role tenant-admin", the control record names you for setup's changes.
-With "two_admins: true", setup needs that login for protected changes, and sends them as one change
+The rule of two admins starts once two admins have passkeys, unless FILE has "two_admins: false".
+Setup then needs that login for protected changes, and sends them as one change
 request that two admins confirm. --emergency signs them with the authority's key instead, which the
 control record lists as an exception.
 
@@ -78,7 +79,6 @@ Scripts can pass the recovery file's passphrase with CRETO_PASSPHRASE_FILE. A la
 	}
 	c.Flags().BoolVar(&yes, "yes", false, "apply without asking for confirmation")
 	c.Flags().BoolVar(&strict, "strict", false, "change nothing if the file gets a warning, such as for a team without supervision")
-	c.Flags().BoolVar(&strictNames, "strict-names", false, "with --yes, leave out a person who signed in under a name that the file was waiting for, until it has their ID")
 	c.Flags().BoolVar(&cfg.Overwrite, "overwrite", false, "apply these files although they lack changes from another workstation, or conflict with one from the console or CLI")
 	c.Flags().BoolVar(&cfg.Unlock, "unlock", false, "continue although a run on another workstation has not ended, as after its crash")
 	c.Flags().StringVar(&cfg.Emergency, "emergency", "", "sign the changes that need two admins with the authority's key, and record this reason")
@@ -130,7 +130,6 @@ Scripts can pass the recovery file's passphrase with CRETO_PASSPHRASE_FILE. A la
 		}
 		cfg.File, cfg.SSH = file, cfg.SSH || cfg.Package != ""
 		cfg.NewPassphrase = func(what string) (string, error) { return newPassphrase(ctx, env, what, newPassphraseFile) }
-		cfg.TrustNames = yes && !strictNames
 		connectSetup(ctx, env, &cfg, yes)
 		s := setup.New(cfg)
 		switch {

@@ -29,7 +29,7 @@ import (
 const (
 	hintAdminLogin = "on a company's cluster, a tenant admin runs `creto login URL --role tenant-admin`, and confirms the change with a passkey"
 	hintRecovery   = "on a cluster from `creto setup`, this needs the recovery file: `creto setup --export DIR` writes its keys, and prints how to use them"
-	HintTwoAdmins  = "with `two_admins: true` in the set-up file, admins do this with their logins and passkeys"
+	HintTwoAdmins  = "under the rule of two admins (`two_admins` in the set-up file), admins do this with their logins and passkeys"
 	hintProposer   = "to let a workload send changes that an admin confirms, list it under `proposers` in the set-up file"
 )
 

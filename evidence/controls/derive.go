@@ -101,6 +101,9 @@ func (d *deriver) addChange(e *control.Entry, f *control.Facts) error {
 	if l.Kind == kind.Join && d.newer != nil {
 		d.newer.joins.add(l, f)
 	}
+	if d.newer != nil {
+		d.newer.addInvitation(l, f)
+	}
 	if l.Time >= d.to { // a later join
 		return nil
 	}

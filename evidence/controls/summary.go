@@ -55,6 +55,8 @@ type Summary struct {
 	KeyUses         *Table[Exception]   `json:"key_uses,omitempty"`
 	JoinedApprovals *Table[Exception]   `json:"joined_approvals,omitempty"`
 
+	OlderInvitations *Table[OlderInvitation] `json:"older_invitations,omitempty"` // nil if there are none
+
 	Files map[string]string `json:"files"` // SHA-256 of each derived file
 }
 
@@ -125,6 +127,9 @@ func (s *Summary) Lines() (lines []string) {
 		add("admins", "%s", s.AdminText())
 		add("", "exceptions: %s", s.ExceptionText())
 		addRows(s.Exceptions.Count, ExceptionsFile, func(i int) string { return s.Exceptions.Shown[i].line() })
+		if text := s.InvitationText(); text != "" {
+			add("", "%s", text)
+		}
 		add("escapes", "%s; %s", s.EscapeText(), s.SessionText())
 		addRows(s.Escapes.Count, EscapesFile, func(i int) string { return s.Escapes.Shown[i].line() })
 		add("", "%s", s.UnobservedText())

@@ -44,6 +44,7 @@ func newTwoAdmins() twoAdmins {
 
 func (n *newer) addSwitch(l *control.Link, s *control.State) {
 	t, next := &n.twoAdmins, ruleSwitch{*l, s.Actor, s.On}
+	n.invitations.switches = append(n.invitations.switches, next)
 	switch {
 	case s.On == t.switches[len(t.switches)-1].on:
 	case l.Time <= n.from:

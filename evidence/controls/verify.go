@@ -161,7 +161,7 @@ func (v *verifier) checkStatement() (string, error) {
 	case h.From < 0 || h.From >= h.To || h.To > leaf.Time:
 		return "", fmt.Errorf("the period must end after its start, and by the statement at %s", timeText(leaf.Time))
 	}
-	v.selection = control.Selection{Version: v.version, From: v.header.From, To: v.header.To}
+	v.selection = control.Selection{Version: v.version, From: v.header.From, To: v.header.To, HoldersFrom: v.statement.HoldersFrom()}
 	v.derived = newDeriver(v.header, &v.statement, proof, leaf, v.create)
 	return fmt.Sprintf("leaf %d, in which the ledger stated its counts at %s", leaf.Index, timeText(leaf.Time)), nil
 }

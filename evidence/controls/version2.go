@@ -33,6 +33,7 @@ type newer struct {
 	changes       map[uint64]described // of the period, by event
 	operators     map[uint64]nhi.ID    // who ran the setup that signed an event
 	twoAdmins     twoAdmins
+	invitations   invitations
 	joins         joins
 	steps         []step // of change requests, in the period
 	sessions      sessions
@@ -125,6 +126,7 @@ func (n *newer) finish() {
 		n.writeChange(n.changes[index])
 	}
 	n.writeAdminPeriods()
+	n.writeInvitations()
 	n.writeOutside()
 	n.writePolicies()
 	n.writeNeeds()

@@ -11,6 +11,7 @@ import (
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
 	oversight "github.com/creto-systems/creto/oversight/kind"
+	"github.com/creto-systems/creto/oversight/twoadmins"
 )
 
 // maxSummary bounds the phrase in a message, so that an event without a body fits into syslog.
@@ -68,6 +69,8 @@ func phraseOf(kind string, body, detail object) string {
 		return "turn/turned the member default on"
 	case kind == ledger.KindTenantTwoAdmins && body["enabled"] == true:
 		return "turn/turned the rule of two admins on"
+	case kind == twoadmins.KindWant && body["wanted"] == true:
+		return "set/set the rule of two admins to start once two admins have passkeys"
 	}
 	return phrase
 }

@@ -27,6 +27,7 @@ var table = map[string]Row{
 	"setup.emergency":             {Exempt: Always},
 	"setup.operator":              {Exempt: Always},
 	"setup.run":                   {Exempt: Always},
+	"setup.two_admins":            {Recorded: 9, Mailed: 9, Confirmable: 9, Exempt: Always, Signers: DelegatedAdmins},
 
 	// Sign-in
 	"access.accept_agent":  {Exempt: Always},

@@ -14,6 +14,7 @@ import (
 	"github.com/creto-systems/creto/nhi/canon"
 	"github.com/creto-systems/creto/nhi/registry"
 	oversight "github.com/creto-systems/creto/oversight/kind"
+	"github.com/creto-systems/creto/oversight/twoadmins"
 )
 
 // rule says how to list an event. Its strings are phrases for kinds.Render, with the formats of
@@ -109,7 +110,9 @@ var rules = map[string]func(*event) rule{
 	ledger.KindTenantMemberDefault: toggle("member default", with("enabled"),
 		say("Made member the default role", "creto tenant set --strict")),
 	ledger.KindTenantTwoAdmins: toggle("two admins", with("enabled"),
-		say("Turned the rule of two admins on", "creto setup, with two_admins: true")),
+		say("Turned the rule of two admins on", "creto setup")),
+	twoadmins.KindWant: toggle("two admins", with("wanted"),
+		say("Set the rule of two admins to start", "creto setup")),
 	ledger.KindTenantDelegate: toggle("delegated", without("delegated"),
 		say("Turned delegated administration off", "creto tenant set --delegated-admin=false")),
 

@@ -32,6 +32,12 @@ func (s *Service) ListApprovers(ctx context.Context, req *cretov1.ListApproversR
 	if n := len(req.GetHuman()); n != 0 && n != len(after) {
 		return nil, status.Error(codes.InvalidArgument, "human must be an ID, not a name")
 	}
+	leaving := make([]nhi.ID, len(req.GetLeaving()))
+	for i, text := range req.GetLeaving() {
+		if leaving[i], err = nhi.ParseID(text); err != nil {
+			return nil, status.Errorf(codes.InvalidArgument, "leaving[%d] is not an ID", i)
+		}
+	}
 	roster, err := s.cfg.Roster(ctx, nhi.ID(req.GetTenant()))
 	if err != nil {
 		return nil, err
@@ -48,7 +54,7 @@ func (s *Service) ListApprovers(ctx context.Context, req *cretov1.ListApproversR
 			return nil
 		}
 		if req.GetCheck() {
-			resp.Check = checkPeople(s, roster)
+			resp.Check = checkPeople(s, roster, leaving)
 		}
 		page := roster.After(after)
 		page = page[:min(len(page), pageSize)]

@@ -7,7 +7,6 @@ import (
 	"github.com/creto-systems/creto/access/people"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/nhi"
-	"github.com/creto-systems/creto/nhi/authz/roles"
 	"github.com/creto-systems/creto/nhi/registry"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
@@ -15,19 +14,20 @@ import (
 const maxCheckedPairs = 100
 
 // checkPeople finds what `creto doctor` cannot see in the directory's entries.
-func checkPeople(s *State, roster names.Roster) *cretov1.PeopleCheck {
-	r := new(cretov1.PeopleCheck)
+func checkPeople(s *State, roster names.Roster, leaving []nhi.ID) *cretov1.PeopleCheck {
+	r := s.CheckAdmins()
 	r.Pairs, r.MorePairs = sharedAddresses(s.View, roster)
-	if r.TwoAdmins = ledger.TwoAdmins(s.View); !r.TwoAdmins {
-		return r
+	r.LeavesOneAdmin = people.LeavesOneAdmin(s.View, leaving...)
+	return r
+}
+
+// CheckAdmins returns the state of the rule of two admins.
+func (s *State) CheckAdmins() *cretov1.PeopleCheck {
+	r := &cretov1.PeopleCheck{TwoAdmins: ledger.TwoAdmins(s.View), TwoAdminsWaits: ledger.TwoAdminsWaits(s.View)}
+	if r.TwoAdmins || r.TwoAdminsWaits {
+		admins := people.Confirmers(s.View)
+		r.Admins, r.Together = uint32(len(admins)), people.HasPair(s.View, admins)
 	}
-	admins := slices.DeleteFunc(s.PeopleWith(roles.TenantAdmin), func(id nhi.ID) bool {
-		return !people.Active(s.View, id) || len(people.Get(s.View, id).Passkeys) == 0
-	})
-	r.Admins = uint32(len(admins))
-	r.Together = slices.ContainsFunc(admins, func(first nhi.ID) bool {
-		return slices.ContainsFunc(admins, func(second nhi.ID) bool { return !people.SameHuman(s.View, first, second) })
-	})
 	return r
 }
 

@@ -153,11 +153,21 @@ type Statement struct {
 	UnobservedFrom   int64 `cbor:"8,keyasint,omitzero"`
 }
 
+// HoldersFrom returns the time from which the ledger records who saw each invitation. It is 0 below
+// level 9, whose records do not list older invitations.
+func (s *Statement) HoldersFrom() int64 { return s.UnobservedFrom }
+
 // Selection decides which links have their facts in the record of the period [From, To).
 type Selection struct {
 	Version     Version
 	From, To    int64
 	First, Last uint64 // of the requests that opened in the period so far
+	HoldersFrom int64  // see Statement.HoldersFrom
+}
+
+// IsOlderInvitation reports whether a link is an invitation or an enrollment from before HoldersFrom.
+func (s *Selection) IsOlderInvitation(l *Link) bool {
+	return (l.Kind == kind.Invite || l.Kind == kind.Enroll) && l.Time < min(s.HoldersFrom, s.To)
 }
 
 // Take reports whether the record needs a link's facts. It must see the links in order.
@@ -177,5 +187,5 @@ func (s *Selection) Take(l *Link) bool {
 	case slices.Contains(StateKinds, l.Kind):
 		return l.Time < s.To
 	}
-	return inPeriod
+	return inPeriod || s.IsOlderInvitation(l)
 }

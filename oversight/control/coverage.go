@@ -103,7 +103,9 @@ func (c *Coverage) Add(l *Link, s *State) {
 	case SwitchesState:
 		c.describeValues(old, s, "turned %s from %s to %s")
 	case TwoAdminsState:
-		c.describeTwoAdmins(old, s)
+		c.describeTwoAdmins(l, old, s)
+	case WantedState:
+		c.describeWanted(s)
 	case BudgetState:
 		c.describeBudget(s)
 	case TakeoverState:

@@ -78,6 +78,7 @@ var stepPhrases = map[string]string{
 	"restore.usage":           "recorded usage that a restore lost",
 	"sandbox.template.budget": "set the budget of a sandbox template",
 	"sandbox.template.remove": "removed a sandbox template",
+	"setup.two_admins":        "set whether the rule of two admins starts",
 	"stripe.cancel":           "cancelled a transfer to Stripe",
 	"stripe.customer":         "linked a customer to Stripe",
 	"stripe.payer":            "set a payer at Stripe",

@@ -81,8 +81,18 @@ func ProtectedText(kindName string, s *State, name func(nhi.ID) string) string {
 	return text
 }
 
-func (c *Coverage) describeTwoAdmins(old, s *State) {
+func (c *Coverage) describeWanted(s *State) {
+	if s.On {
+		c.change.add("", "set the rule of two admins to start once two admins have passkeys")
+	} else {
+		c.change.add(OneAdminEnough, "canceled the start of the rule of two admins")
+	}
+}
+
+func (c *Coverage) describeTwoAdmins(l *Link, old, s *State) {
 	switch wasOn := old != nil && old.On; {
+	case s.On && !wasOn && l.Kind != "admin.tenant.two_admins":
+		c.change.add("", "started the rule of two admins, now that two admins have passkeys")
 	case s.On && !wasOn:
 		c.change.add("", "turned the rule of two admins on")
 	case wasOn && !s.On:

@@ -136,6 +136,7 @@ const (
 	ConfirmedState = "confirmed" // it is protected, and two admins confirmed it
 	KeyState       = "key"       // it is protected, and the authority's key signed it
 	OperatorState  = "operator"  // its subject ran the setup that signed it
+	WantedState    = "wanted"    // it set whether the rule of two admins starts by itself; from level 9
 )
 
 // Kinds of links of the chain States.

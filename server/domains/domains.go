@@ -124,6 +124,7 @@ func (d *Domains) Kinds() []ledger.Kind {
 		withErasure(subaccount.Kinds()),
 		counter.KeepEscapes(gap.Kinds()),
 		toolcatalog.Kinds(),
+		twoadmins.Kinds(),
 		d.Outbox.Wrap(controlRecord),
 		setuprun.Kinds(),
 		upstream.Kinds(),

@@ -84,6 +84,7 @@ var rightsTable = map[string]rightsRow{
 	"control.statement":    {nobody, `{}`},
 	"control.statement.v2": {nobody, `{}`},
 	"setup.operator":       {nobody, `{"human":$TEAM,"instance":"0102030405060708"}`},
+	"setup.two_admins":     {optedIn, `{"wanted":true}`},
 	"setup.emergency":      {nobody, `{"reason":$DIGEST}`},
 	"setup.run":            {optedIn, `{"seen":1000000000,"record":$DIGEST}`},
 	"workload.starters":    {optedIn, `{"name":"bound","required":true}`},

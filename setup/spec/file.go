@@ -42,7 +42,7 @@ type File struct {
 	SignIn     *SignIn             `yaml:"sign_in"`
 	Mail       *Mail               `yaml:"mail"`
 	Admins     []string            `yaml:"admins"`
-	TwoAdmins  *bool               `yaml:"two_admins"` // nil leaves the rule alone, unless the file has had the key
+	TwoAdmins  *bool               `yaml:"two_admins"` // nil means true
 	Proposers  []string            `yaml:"proposers"`  // people, and workloads of the teams
 	Prices     string              `yaml:"prices"`     // a file or a URL
 	Providers  []Provider          `yaml:"providers"`

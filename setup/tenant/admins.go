@@ -27,6 +27,7 @@ const adminItem = "admin "
 type adminPlanner struct {
 	*session
 	*merger
+	leaving []nhi.ID // whose role the plan removes
 }
 
 func (t *adminPlanner) planAdmins(ctx context.Context) (items []*planItem, _ error) {
@@ -46,22 +47,26 @@ func (t *adminPlanner) planAdmins(ctx context.Context) (items []*planItem, _ err
 	if err != nil {
 		return nil, err
 	}
-	return append(items, removals...), t.warnOfLoneAdmin(ctx, removals, listed)
+	return append(items, removals...), t.checkRemovals(ctx, removals)
 }
 
-// warnOfLoneAdmin warns if removals, which wait for nobody, can leave too few admins to confirm their successors.
-func (t *adminPlanner) warnOfLoneAdmin(ctx context.Context, removals []*planItem, listed map[string]bool) error {
+// checkRemovals refuses removals that leave too few admins to confirm their successors. After a restore
+// it only warns, because the backup can have brought back an admin who had to be stopped.
+func (t *adminPlanner) checkRemovals(ctx context.Context, removals []*planItem) error {
 	removes := slices.ContainsFunc(removals, func(item *planItem) bool { return len(item.steps) > 0 })
 	if !t.gate.twoAdmins || t.Emergency != "" || !removes {
 		return nil
 	}
-	admins, err := t.withPasskey(ctx)
-	staying := slices.DeleteFunc(admins, func(id nhi.ID) bool { return !listed[id.String()] })
-	if err == nil && len(staying) < 2 {
-		t.warnAt("admins", "this run removes an admin at once, and fewer than two of the listed ones have a passkey, so protected changes can then "+
-			"need --emergency; to avoid that, first add the new admin or turn off two_admins, and remove the old one in a later run")
+	check, err := approvers.CheckAdmins(ctx, t.conn, t.id, t.leaving...)
+	switch {
+	case err != nil || !check.GetLeavesOneAdmin():
+		return err
+	case t.restored:
+		t.warnAt("admins", "this run removes an admin whom the file does not list: "+approvers.OneAdminLeft)
+		return nil
 	}
-	return err
+	return t.File.ErrorAt("admins", "add the successor first: %s; invite them on the console's People page, and remove this admin once they have a passkey; "+
+		"to stop a departed or compromised admin now, run `creto role set NAME --none --leave-one-admin`, or pass --emergency REASON", approvers.OneAdminLeft)
 }
 
 // withPasskey returns the active tenant admins who have a passkey.
@@ -96,6 +101,7 @@ func (t *adminPlanner) planRemovedAdmins(ctx context.Context, editor approvers.E
 			return nil, err
 		}
 		if held.Has(roles.TenantAdmin) && active != registry.Revoked.String() && !listed[id.String()] {
+			t.leaving = append(t.leaving, id)
 			item.add(func(ctx context.Context) error {
 				return editor.SetRoles(ctx, id, (held &^ roles.SetOf(roles.TenantAdmin)).Roles())
 			}, "remove the tenant-admin role of %s", name)

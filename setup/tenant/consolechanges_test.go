@@ -159,6 +159,7 @@ func TestSetupKeepsAnOrderFromTheConsole(t *testing.T) {
 func TestSetupKeepsAnOwnerFromTheConsole(t *testing.T) {
 	lane.Integration(t)
 	r, ada := newConsoleRig(t, twoTeams)
+	r.cfg.Ask = func(string) bool { return true } // the owners sign in under their own names
 	for _, name := range []string{"bob", "cy", "di"} {
 		r.person(name, "eng").login(200)
 	}

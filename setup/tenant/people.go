@@ -17,8 +17,8 @@ import (
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
-// personItem starts the name of the item of a name that matched nobody in some run. Its file value is
-// awaited, and then the ID of the person whom the operator accepted.
+// personItem starts the name of the item of a name that matched nobody, or needed confirmation. Its file
+// value is awaited, and then the ID of the person whom the operator accepted.
 const (
 	personItem = "person "
 	awaited    = "awaited"
@@ -34,11 +34,12 @@ type peoplePlanner struct {
 }
 
 // peopleLookup is peoplePlanner.findPeople, for the other planners.
-type peopleLookup func(ctx context.Context, key string, list []string) (ids []nhi.ID, found []string, _ error)
+type peopleLookup func(ctx context.Context, key string, list []string, holders ...nhi.ID) (ids []nhi.ID, found []string, _ error)
 
 // findPeople returns the people whom the file names. It notes those who do not exist yet, because a
-// company writes the file before anybody has signed in.
-func (t *peoplePlanner) findPeople(ctx context.Context, key string, list []string) (ids []nhi.ID, found []string, _ error) {
+// company writes the file before anybody has signed in. holders already have the right that the list
+// gives, so they need no confirmation.
+func (t *peoplePlanner) findPeople(ctx context.Context, key string, list []string, holders ...nhi.ID) (ids []nhi.ID, found []string, _ error) {
 	for _, name := range list {
 		if name == t.Invite {
 			t.invitee = key
@@ -53,6 +54,8 @@ func (t *peoplePlanner) findPeople(ctx context.Context, key string, list []strin
 			t.waiting = append(t.waiting, t.File.ErrorAt(key, "no person is named %q; %s", name, t.adviceForName(ctx, name)))
 		case len(matches) > 1 || matches[0].Type != registry.Human.String():
 			return nil, nil, t.File.ErrorAt(key, "an agent, a service or several people have the name %q; write the person's ID", name)
+		case slices.Contains(holders, matches[0].ID):
+			ids, found = append(ids, matches[0].ID), append(found, cmp.Or(matches[0].Name, name))
 		default:
 			accepted, err := t.acceptPerson(ctx, key, name, matches[0])
 			if err != nil {
@@ -67,24 +70,23 @@ func (t *peoplePlanner) findPeople(ctx context.Context, key string, list []strin
 }
 
 // acceptPerson reports whether a person is the one whom a name in the file means. People choose their
-// own names at the identity provider, so anybody could have taken a name that the file was waiting for.
+// own names at the identity provider, so anybody could have taken a name, before or after it was written.
 func (t *peoplePlanner) acceptPerson(ctx context.Context, key, name string, match names.Entry) (bool, error) {
 	id := match.ID
 	last := cmp.Or(t.people[name], t.state.Applied[personItem+name].File)
-	if last == "" || last == id.String() || name == id.String() {
+	if last == id.String() || name == id.String() {
 		return true, nil
 	}
 	namedByAdmin, err := t.namedByAdmin(ctx, match)
 	if err != nil {
 		return false, fmt.Errorf("read the person %s: %w", name, err)
 	}
+	if namedByAdmin && last == "" {
+		return true, nil
+	}
 	alreadyAsked := t.people[name] == awaited
 	question := fmt.Sprintf("Somebody has signed in as %q, with the ID %s. Is that the person whom %s names?", name, id, key)
-	if !namedByAdmin && t.TrustNames {
-		t.Warn(t.File.ErrorAt(key, "accepting the person who signed in as %q, with the ID %s; a name proves nothing, "+
-			"so check them on the console's People page, or pass --strict-names", name, id).Error())
-	}
-	if namedByAdmin || t.TrustNames || !alreadyAsked && t.Ask(question) {
+	if namedByAdmin || !alreadyAsked && t.Ask(question) {
 		t.people[name] = id.String()
 		return true, nil
 	}

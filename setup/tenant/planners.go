@@ -47,11 +47,11 @@ func newPlanners(ctx context.Context, s *session, m *merger, admin *creto.Client
 		teams:     &teamPlanner{session: s, merger: m, teams: accounts, findPeople: people.findPeople, planRules: rules.planRules, drafted: map[nhi.ID]team.Record{}},
 		upstreams: &upstreamPlanner{session: s, merger: m, admin: admin},
 		roles:     &rolePlanner{s, m},
-		admins:    &adminPlanner{s, m},
+		admins:    &adminPlanner{session: s, merger: m},
 		workloads: &workloadPlanner{session: s, merger: m, teams: accounts, findPeople: people.findPeople, newWorkloads: newWorkloads},
 		requests:  &requestPlanner{session: s, merger: m, findPeople: people.findPeople, newWorkloads: newWorkloads},
 		people:    people,
-		twoAdmins: &twoAdminsPlanner{s, m},
+		twoAdmins: &twoAdminsPlanner{session: s, merger: m},
 		merger:    m,
 	}, nil
 }
@@ -82,6 +82,7 @@ func (p *planners) plan(ctx context.Context) (items []*planItem, _ error) {
 		}
 		items = append(items, more...)
 	}
+	p.twoAdmins.guardStart(items)
 	return items, nil
 }
 
@@ -91,6 +92,9 @@ func (p *planners) report(ctx context.Context) error {
 		return err
 	}
 	if err := p.admins.reportUnlistedAdmins(ctx); err != nil {
+		return err
+	}
+	if err := p.twoAdmins.reportStart(ctx); err != nil {
 		return err
 	}
 	if err := p.teams.reportUnsupervised(ctx); err != nil {

@@ -32,7 +32,11 @@ func (t *requestPlanner) planRequests(ctx context.Context) ([]*planItem, error) 
 			people = append(people, name)
 		}
 	}
-	ids, listed, err := t.findPeople(ctx, "proposers", people)
+	stored, err := request.FetchSettings(ctx, t.conn, t.id)
+	if err != nil {
+		return nil, fmt.Errorf("read the settings of change requests: %w", err)
+	}
+	ids, listed, err := t.findPeople(ctx, "proposers", people, stored.Proposers...)
 	if err != nil {
 		return nil, err
 	}
@@ -44,7 +48,6 @@ func (t *requestPlanner) planRequests(ctx context.Context) ([]*planItem, error) 
 	if err != nil {
 		return nil, err
 	}
-	var stored *request.SettingsBody
 	item := &planItem{name: "change requests", key: "proposers", file: requestsText(now), read: func(ctx context.Context) (_ string, err error) {
 		stored, err = request.FetchSettings(ctx, t.conn, t.id)
 		return requestsText(stored), err

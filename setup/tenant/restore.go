@@ -67,6 +67,7 @@ func (t *merger) followsRestore(last string) bool {
 func (t *adminPlanner) planUnlistedAdmins(ctx context.Context, editor approvers.Editor, listed map[string]bool) (items []*planItem, _ error) {
 	unlisted, err := t.findUnlistedAdmins(ctx, listed)
 	for _, admin := range unlisted {
+		t.leaving = append(t.leaving, admin.id)
 		item := &planItem{name: "roles of " + admin.label, always: true, exempt: adminkinds.ByBody}
 		item.add(func(ctx context.Context) error {
 			return editor.SetRoles(ctx, admin.id, (admin.roles &^ roles.SetOf(roles.TenantAdmin)).Roles())

@@ -113,16 +113,16 @@ func newTenantRig(t *testing.T) *tenantRig {
 			Blocked:    func(line string) { r.printed += "blocked: " + line + "\n" },
 			Incomplete: func(line string) { r.printed += "incomplete: " + line + "\n" },
 		},
-		Ask: func(string) bool { return false }, // as with --yes --strict-names
+		Ask: func(string) bool { return false }, // as with --yes
 	}
 	return r
 }
 
-// describe writes the description, with the given admins and teams.
+// describe writes the description, with the given admins and teams, and without the rule of two admins.
 func (r *tenantRig) describe(admins, teams string) {
 	writeTestFile(r.dir, "prices.json", "{}")
 	r.cfg.File = orPanic(spec.Load(writeTestFile(r.dir, "creto.yaml", fmt.Sprintf(
-		"url: %s\nhosts: [127.0.0.1]\nsign_in: {issuer: %q, client_id: x}\nprices: prices.json\nproviders: [{name: fake, url: 'http://127.0.0.1:1'}]\nadmins: [%s]\nteams: [%s]\n",
+		"url: %s\nhosts: [127.0.0.1]\nsign_in: {issuer: %q, client_id: x}\nprices: prices.json\nproviders: [{name: fake, url: 'http://127.0.0.1:1'}]\nadmins: [%s]\nteams: [%s]\ntwo_admins: false\n",
 		r.url, r.idp.Issuer(), admins, teams))))
 }
 

@@ -26,7 +26,7 @@ func (t *workloadPlanner) planStarters(ctx context.Context, key string, w spec.W
 	want := &workloadapi.Starters{StartersBody: workload.StartersBody{Name: w.Name, Claims: w.StarterClaims()}}
 	want.Required = w.Starter != spec.StarterOptional
 	for _, user := range slices.Sorted(maps.Keys(w.Starters)) {
-		people, _, err := t.findPeople(ctx, key+".starters", []string{w.Starters[user]})
+		people, _, err := t.findPeople(ctx, key+".starters", []string{w.Starters[user]}, have.People...)
 		if err != nil {
 			return nil, err
 		}

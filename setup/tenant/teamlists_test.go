@@ -158,15 +158,22 @@ func TestAwaitedNameProvesNothing(t *testing.T) {
 	r.apply()
 }
 
-func TestScriptAcceptsAwaitedNameWithWarning(t *testing.T) {
+func TestTakenNameProvesNothing(t *testing.T) {
 	lane.Integration(t)
 	r := newTenantRig(t)
-	r.cfg.TrustNames = true
-	r.describe("ada", "{name: eng, group: e, budget: 5USD/day, supervision: enforce, approvers: {people: [ciso]}}")
+	r.describe("ada", "{name: eng, group: e, budget: 5USD/day}")
 	r.apply("create the tenant")
-	r.person("ciso", "e").signIn()
-	r.apply("set the supervision of eng: enforce, approved by ciso")
-	r.wantPrinted(`accepting the person who signed in as "ciso"`)
+	id := r.person("ciso", "e").login(200).Creto.Person
+	r.edit("group: e,", "group: e, managers: [ciso],")
+	r.apply()
+	r.wantPrinted("write their ID " + id)
+	r.edit("[ciso]", "["+id+"]")
+	r.apply("set the managers of eng: ciso")
+
+	t.Log("A name keeps the right that its person has, as after an upgrade, but gets no other.")
+	r.edit("["+id+"]", "[ciso], approvers: {people: [ciso]}")
+	r.apply("set the supervision of eng: off, approved by nobody")
+	r.wantPrinted("a name proves nothing")
 }
 
 func TestOtherPrograms(t *testing.T) {

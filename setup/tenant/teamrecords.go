@@ -80,7 +80,8 @@ func (t *teamPlanner) planRecord(ctx context.Context, teams *team.Tenant, i int)
 	account := t.teams.of(file.Name)
 	want, approvers := team.NewRecord(file.Supervision, nil, nil, file.OwnGroup()), []string{"group " + file.OwnGroup()}
 	if a := file.Approvers; a != nil { // a person who is missing must not leave the whole group to approve
-		people, found, err := t.findPeople(ctx, key+".approvers.people", a.People)
+		current, _ := teams.Stored(account)
+		people, found, err := t.findPeople(ctx, key+".approvers.people", a.People, current.People...)
 		if err != nil {
 			return nil, err
 		}
@@ -173,7 +174,7 @@ func (t *teamPlanner) planManagers(ctx context.Context, teams *team.Tenant, i in
 	describe := func(ids []nhi.ID) string { return strings.Trim(fmt.Sprint(ids), "[]") }
 	item := t.teamItem(teams, "managers of "+file.Name, key, func() string { return describe(teams.Managers(account)) })
 	item.exempt = adminkinds.Always
-	want, found, err := t.findPeople(ctx, key, file.Managers)
+	want, found, err := t.findPeople(ctx, key, file.Managers, teams.Managers(account)...)
 	if err != nil {
 		return nil, err
 	}

@@ -32,7 +32,7 @@ type Differences struct {
 	Blocked func(line string)
 }
 
-// Config holds the inputs of NewPlan. The fields from TrustNames on are optional.
+// Config holds the inputs of NewPlan. The fields from Login on are optional.
 type Config struct {
 	File     *spec.File
 	Recovery *recovery.Data
@@ -47,8 +47,6 @@ type Config struct {
 	Differences
 	// Ask returns the operator's answer to a question, or false if nobody can answer.
 	Ask func(question string) bool
-	// TrustNames accepts, with a warning, a person who signs in under a name that the file was waiting for.
-	TrustNames bool
 	// Login returns the token of the operator's login as an admin of the tenant, or "" if they have none. It can be nil.
 	Login func(ctx context.Context, tenant nhi.ID) (string, error)
 	// Emergency is the reason why the authority's key signs the changes that need two admins.

@@ -170,6 +170,7 @@ func TestTenantLifecycle(t *testing.T) {
 			r.describe("ada", strings.Replace(testTeams("5000USD/month", "enforce"), "}", ", "+people+"}", 1))
 		}
 		describe("approvers: {people: [zoe]}, managers: [eve, zoe]")
+		r.cfg.Ask = func(question string) bool { return strings.Contains(question, `"eve"`) }
 		r.apply("set the managers of eng: eve", "set the supervision of eng: enforce, approved by nobody")
 		if !strings.Contains(r.printed, `incomplete: `+r.cfg.File.Path+`: line 7: teams[0].approvers.people`) {
 			t.Errorf("got %q, want a note that zoe is missing", r.printed)

@@ -2,49 +2,115 @@ package tenant
 
 import (
 	"context"
+	"errors"
 	"slices"
 
 	"github.com/creto-systems/creto/admin/team"
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/adminkinds"
+	"github.com/creto-systems/creto/ledger/level"
+	"github.com/creto-systems/creto/oversight/approvers"
+	"github.com/creto-systems/creto/oversight/twoadmins"
 	"github.com/creto-systems/creto/setup/spec"
 )
 
-// twoAdminsItem is "on" in creto.state while the file asks for the rule, and otherwise empty.
-const twoAdminsItem = "rule of two admins"
+const (
+	// twoAdminsItem is the switch that two admins confirm. It is "on" in creto.state while the file asks
+	// for the rule, and otherwise empty.
+	twoAdminsItem = "rule of two admins"
+	// ruleStartItem lets the rule start by itself. It is not stored.
+	ruleStartItem = "start of the rule of two admins"
+)
 
 // twoAdminsPlanner plans the rule of two admins.
 type twoAdminsPlanner struct {
 	*session
 	*merger
+	waits bool // the rule was wanted and had not started when the plan was made
 }
 
-// planTwoAdmins leaves the rule alone unless the file has the key or has had it. The file always wins,
-// because two admins confirm the change.
-func (t *twoAdminsPlanner) planTwoAdmins(context.Context) ([]*planItem, error) {
-	const on = "on"
-	item := &planItem{name: twoAdminsItem, key: "two_admins", tightens: true}
-	last, everNamed := t.state.Applied[item.name]
-	if t.File.TwoAdmins == nil && last.File == "" && !(t.restored && everNamed) {
-		if t.gate.twoAdmins {
-			t.Warn("the rule of two admins is on, which " + t.File.Path + " does not say; write two_admins: true or false")
-		}
+// planTwoAdmins lets the file win, because a change from elsewhere can only have weakened what it asks for.
+func (t *twoAdminsPlanner) planTwoAdmins(ctx context.Context) ([]*planItem, error) {
+	want, on := t.File.WantsTwoAdmins(), t.gate.twoAdmins
+	if want && !on && t.restored && len(t.File.Admins) > 1 {
+		t.Warn("the restored cluster lacks the rule of two admins, so one admin can make any change; have it on before you let the agents run")
+	}
+	switch {
+	case !on && t.info.GetActiveLevel() >= level.DefaultTwoAdmins:
+		return t.planStart(ctx, want)
+	case !on && t.File.TwoAdmins == nil: // setup offers the start once the cluster is finalized
 		return nil, nil
 	}
-	want := t.File.WantsTwoAdmins()
-	if want && t.restored && !t.gate.twoAdmins {
-		t.Warn("the restored cluster lacks the rule of two admins, so one admin can make any change; turn it on before you let the agents run")
-	}
+	item := &planItem{name: twoAdminsItem, key: "two_admins", tightens: true}
 	text := "turn off the rule of two admins; one admin can then make any change"
 	if want {
-		item.file = on
-		text = "turn on the rule of two admins"
+		item.file, text = "on", "turn on the rule of two admins"
 	}
-	if want != t.gate.twoAdmins {
+	if want != on {
 		item.add(func(ctx context.Context) error {
 			return t.submit(ctx, ledger.KindTenantTwoAdmins, &ledger.TenantTwoAdminsBody{Enabled: want})
 		}, "%s", text)
 	}
 	return []*planItem{item}, nil
+}
+
+// planStart must come last, because the rule can start at once.
+func (t *twoAdminsPlanner) planStart(ctx context.Context, want bool) ([]*planItem, error) {
+	check, err := approvers.CheckAdmins(ctx, t.conn, t.id)
+	if t.waits = check.GetTwoAdminsWaits(); err != nil || t.waits == want {
+		return nil, err
+	}
+	text := "cancel the start of the rule of two admins; one admin stays enough for any change"
+	if want {
+		text = "start the rule of two admins as soon as two admins have passkeys; to decline, write two_admins: false"
+	}
+	item := &planItem{name: ruleStartItem, key: "two_admins", always: true, exempt: adminkinds.Always}
+	item.add(func(ctx context.Context) error {
+		return t.submit(ctx, twoadmins.KindWant, &twoadmins.WantBody{Wanted: want})
+	}, "%s", text)
+	return []*planItem{item}, nil
+}
+
+// guardStart stops a run at its next protected item if the rule starts meanwhile. The authority's key
+// would otherwise take the place of two admins, without a reason.
+func (t *twoAdminsPlanner) guardStart(items []*planItem) {
+	for _, item := range items {
+		if !t.waits || !item.isProtected() {
+			continue
+		}
+		first := item.steps[0].do
+		item.steps[0].do = func(ctx context.Context) error {
+			on, err := readTwoAdmins(ctx, t.conn, t.id)
+			if err != nil {
+				return err
+			}
+			if on {
+				return errors.New("the rule of two admins has started during this run; run setup again")
+			}
+			return first(ctx)
+		}
+	}
+}
+
+// reportStart follows the changes. A rule that waits needs no other run, so the file counts as applied.
+func (t *twoAdminsPlanner) reportStart(ctx context.Context) error {
+	if t.gate.twoAdmins || !t.File.WantsTwoAdmins() {
+		return nil
+	}
+	check, err := approvers.CheckAdmins(ctx, t.conn, t.id)
+	switch {
+	case check.GetTwoAdmins():
+		t.printf("The rule of two admins is on.")
+	case !check.GetTwoAdminsWaits():
+	case len(t.File.Admins) < 2 && check.Admins < 2:
+		t.printf("One admin can make any change. For the rule of two admins, add another to admins; otherwise write two_admins: false.")
+	case check.Admins < 2:
+		t.printf("The rule of two admins starts by itself once two admins have passkeys. Until then, one admin can make any change.")
+	default:
+		problem, fix := approvers.AdminProblem(check)
+		t.warnAt("admins", problem+"; "+fix)
+	}
+	return err
 }
 
 // schedule divides a plan's items by who signs them.

@@ -45,7 +45,17 @@ type ruleRig struct {
 
 var confirmLine = regexp.MustCompile(`^Confirm with your passkey and the code (\w+): .*(/requests/\d+)$`)
 
+// newRuleRig returns a tenant whose file declines the rule.
 func newRuleRig(t *testing.T, teams, more string) *ruleRig {
+	r := newInvitedAdmins(t, teams, "two_admins: false\n"+more)
+	r.ada.accept()
+	r.bob.accept()
+	r.cleo.accept()
+	return r
+}
+
+// newInvitedAdmins returns a tenant after the first run of setup.
+func newInvitedAdmins(t *testing.T, teams, more string) *ruleRig {
 	r := &ruleRig{tenantRig: newTenantRig(t)}
 	r.ada, r.bob, r.cleo = r.person("ada", "engineering"), r.person("bob", "engineering"), r.person("cleo", "engineering")
 	r.answer = func(page, code string) {
@@ -67,12 +77,9 @@ func newRuleRig(t *testing.T, teams, more string) *ruleRig {
 		}
 	})
 	r.describe("ada, bob, cleo", "")
-	r.edit("teams: []", "two_admins: true\n"+more+"teams: ["+teams+"]")
+	r.edit("two_admins: false\n", "")
+	r.edit("teams: []", more+"teams: ["+teams+"]")
 	r.apply("create the tenant")
-	r.wantPrinted("incomplete: The rule of two admins is not on yet. Two admins must first accept their invitations")
-	r.ada.accept()
-	r.bob.accept()
-	r.cleo.accept()
 	return r
 }
 
@@ -153,8 +160,8 @@ func (r *ruleRig) wantMatch() {
 func (r *ruleRig) turnOn() *ruleRig {
 	r.Helper()
 	r.logIn()
+	r.edit("two_admins: false", "two_admins: true")
 	orPanic(0, r.run(r.Context()))
-	r.confirmSecond()
 	r.wantRule(true)
 	return r
 }
@@ -171,27 +178,21 @@ func (r *ruleRig) wantMarked(mark string, marked, others []string) {
 
 func TestTwoAdminsFromDayOne(t *testing.T) {
 	lane.Integration(t)
-	r := newRuleRig(t, testTeams("5000USD/month", "enforce"), "")
+	r := newInvitedAdmins(t, testTeams("5000USD/month", "enforce"), "")
 	step := func(name string, fn func(*testing.T)) {
 		if !t.Run(name, func(t *testing.T) { r.T = t; fn(t) }) {
 			t.FailNow()
 		}
 	}
 
-	step("two admins turn the rule on", func(t *testing.T) {
-		r.apply()
-		r.wantPrinted("not on yet. To send the change request, run `creto login " + r.url + " --role tenant-admin`")
-		r.logIn()
-		r.apply("turn on the rule of two admins" + markRequested)
-		r.wantPrinted("waits for a second admin until 20")
-		r.token = "" // later runs need no login
-		r.apply()
-		r.wantPrinted("waits for a second admin until 20")
+	step("the second passkey starts the rule", func(t *testing.T) {
+		r.wantPrinted("The rule of two admins starts by itself")
+		r.ada.accept()
 		r.wantRule(false)
-		r.confirmSecond()
-		r.wantMatch()
-		r.wantPrinted("was confirmed and made")
+		r.bob.accept()
 		r.wantRule(true)
+		r.cleo.accept()
+		r.wantMatch()
 	})
 
 	step("without a login only the protected changes wait", func(t *testing.T) {
@@ -270,7 +271,7 @@ func TestTwoAdminsFromDayOne(t *testing.T) {
 
 	step("an interrupted run withdraws its request", func(t *testing.T) {
 		r.logIn()
-		r.edit("two_admins: true\n", "")
+		r.edit("teams:", "two_admins: false\nteams:")
 		ctx, cancel := context.WithCancel(t.Context())
 		defer func(answer func(string, string)) { r.answer = answer }(r.answer)
 		r.answer = func(string, string) { cancel() }
@@ -284,13 +285,53 @@ func TestTwoAdminsFromDayOne(t *testing.T) {
 		})
 	})
 
-	step("removing the key turns the rule off", func(t *testing.T) {
+	step("two admins turn the rule off", func(t *testing.T) {
 		r.apply("turn off the rule of two admins; one admin can then make any change" + markRequested)
 		r.wantRule(true)
 		r.confirmSecond()
 		r.wantMatch()
 		r.wantRule(false)
 	})
+
+	step("a file without the key is offered the rule", func(t *testing.T) {
+		r.edit("two_admins: false\n", "")
+		r.apply("start the rule of two admins")
+		r.wantPrinted("The rule of two admins is on.")
+		r.wantRule(true)
+	})
+}
+
+func TestDeclinedRuleDoesNotStart(t *testing.T) {
+	lane.Integration(t)
+	r := newInvitedAdmins(t, "", "")
+	invitations := r.printed
+	r.edit("teams:", "two_admins: false\nteams:")
+	r.apply("cancel the start of the rule of two admins")
+	r.printed = invitations
+	r.ada.accept()
+	r.bob.accept()
+	r.wantRule(false)
+}
+
+func TestRuleStartsDuringARun(t *testing.T) {
+	lane.Integration(t)
+	r := newInvitedAdmins(t, "", "")
+	r.ada.accept()
+	invitations := r.printed
+	r.edit("teams:", "roles: {auditor: [audit]}\nteams:")
+	r.beforeApply = func(p *Plan) {
+		r.watchKey(p)
+		enroll := &planItem{name: "bob's enrollment", always: true}
+		enroll.add(func(context.Context) error {
+			r.printed = invitations
+			r.bob.accept()
+			return nil
+		}, "enroll")
+		p.schedule.direct = slices.Insert(p.schedule.direct, 0, enroll)
+	}
+	if err := r.run(t.Context()); err == nil || !strings.Contains(err.Error(), "has started during this run") {
+		t.Errorf("got %v, want the run to stop", err)
+	}
 }
 
 var testImage = `"registry.invalid/coder@sha256:` + strings.Repeat("a", 64) + `"`
@@ -352,8 +393,8 @@ func TestEveryKindOfItemUnderTwoAdmins(t *testing.T) {
 	r.wantMatch()
 	r.printed = invitation
 	r.person("dan", "engineering").accept()
-	if r.requests != 2 {
-		t.Errorf("got %d requests, want one for the rule and one for the edits", r.requests)
+	if r.requests != 1 {
+		t.Errorf("got %d requests, want one for all edits", r.requests)
 	}
 
 	// Only a workload in a team that enforces is renewed without a request.
@@ -506,15 +547,17 @@ func TestEmergency(t *testing.T) {
 	r.confirmSecond()
 
 	r.edit("ada, bob, cleo", "ada, dan")
-	r.apply("remove the tenant-admin role of bob", "remove the tenant-admin role of cleo", "invite dan")
-	r.wantPrinted("fewer than two of the listed ones have a passkey")
-	r.ada.visit(200, r.page+"/reject", url.Values{})
+	r.wantRefusal("add the successor first")
+	r.cfg.Emergency = "Both have left"
+	r.apply("invite dan as a tenant admin"+markEmergency, "remove the tenant-admin role of bob", "remove the tenant-admin role of cleo")
+	wantDeclared(registry.KindRegister, ledger.KindRoleSet, kind.Invite)
+	r.cfg.Emergency = ""
+	r.edit("two_admins: true", "two_admins: false")
 	r.apply()
 	r.wantPrinted("Run setup with --emergency REASON")
 	r.cfg.Emergency = "Ada is the only admin"
-	r.edit("two_admins: true", "two_admins: false")
-	r.apply("invite dan as a tenant admin"+markEmergency, "turn off the rule of two admins")
-	wantDeclared(registry.KindRegister, ledger.KindRoleSet, kind.Invite, ledger.KindTenantTwoAdmins)
+	r.apply("turn off the rule of two admins")
+	wantDeclared(ledger.KindTenantTwoAdmins)
 	r.wantRule(false)
 	r.cfg.Emergency = ""
 	r.wantMatch()

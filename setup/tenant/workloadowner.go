@@ -65,7 +65,7 @@ func (t *workloadPlanner) mergeOwner(ctx context.Context, key string, w spec.Wor
 			return bound, nil
 		}
 	}
-	people, _, err := t.findPeople(ctx, key+".owner", []string{w.Owner})
+	people, _, err := t.findPeople(ctx, key+".owner", []string{w.Owner}, bound.id)
 	if err != nil || len(people) == 0 {
 		return workloadOwner{}, err
 	}

@@ -49,10 +49,7 @@ func startWithDeputy(t *testing.T) *commandsOfTwo {
 	return c
 }
 
-func (c *commandsOfTwo) turnRuleOn(t *testing.T) {
-	c.operator.edit(t, "admins: [", "two_admins: true\nadmins: [")
-	c.confirmSetup(t)
-}
+func (c *commandsOfTwo) turnRuleOn(t *testing.T) { c.startRule(t) }
 
 // confirmSetup runs setup with the admin's login, and has both admins confirm its request.
 func (c *commandsOfTwo) confirmSetup(t *testing.T) {

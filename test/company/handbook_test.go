@@ -44,21 +44,14 @@ func TestHandbook(t *testing.T) {
 
 // turnOnTwoAdmins takes the numbered steps of the first page.
 func (h *handbook) turnOnTwoAdmins(t *testing.T) {
-	admin, deputy, operator := h.c.admin, h.people["deputy"], h.people["operator"]
-	wantText(t, h.c.firstRun, "The rule of two admins is not on yet")
+	deputy := h.people["deputy"]
+	wantText(t, h.c.firstRun, "The rule of two admins starts by itself")
 	deputy.acceptInvitation(t, find(t, h.c.firstRun, `(?s)/console/invitation#(.*)`))
 	deputy.approvePrices(t)
-
-	admin.loginAs(t, "tenant-admin")
-	r := operator.send(t, "setup", "creto.yaml", "--yes", "--strict")
-	admin.confirm(t, r)
-	r.wantEnd(t, 0, "waits for a second admin")
-	deputy.second(t, r.page)
-	wantText(t, operator.creto(t, "setup", "creto.yaml", "--yes", "--strict"), "was confirmed and made", "Wrote the backup")
 }
 
 func (h *handbook) signInAndTeams(t *testing.T) {
-	h.run(t, "creto doctor")
+	h.run(t, "creto doctor", "protected changes need two admins")
 
 	h.c.operator.copyKeys(t, h.take(t, "roles: ").text)
 	h.run(t, "creto setup", needsTwoAdmins)

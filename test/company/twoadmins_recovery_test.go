@@ -148,7 +148,7 @@ func (c *commandsOfTwo) restoreKeepsRule(t *testing.T, backup string) {
 	start := time.Now()
 	printed := c.restore(t, backup)
 	wantText(t, printed, "The rotation is finished")
-	if strings.Contains(printed, ruleIsLost) || strings.Contains(printed, "not on yet") {
+	if strings.Contains(printed, ruleIsLost) {
 		t.Errorf("the backup after the rule's confirmation lacks the rule:\n%s", printed)
 	}
 	c.wantRuleOn(t)
@@ -165,8 +165,6 @@ func (c *commandsOfTwo) restoreKeepsRule(t *testing.T, backup string) {
 }
 
 func (c *commandsOfTwo) restoreLacksRule(t *testing.T, backup string) {
-	wantText(t, c.restore(t, backup), ruleIsLost, "--role tenant-admin")
-	wantText(t, c.operator.creto(t, "setup", "creto.yaml", "--yes"), "The rule of two admins is not on yet")
-	c.confirmSetup(t)
+	wantText(t, c.restore(t, backup), ruleIsLost, "start the rule of two admins", "The rule of two admins is on.")
 	c.wantRuleOn(t)
 }

@@ -125,14 +125,18 @@ func (s *adminPair) adaRuns(t *testing.T) {
 	s.newScript(s.people["ada"].token).wantRuns(t)
 }
 
-func (s *adminPair) turnOn(t *testing.T) {
-	s.operator.edit(t, "admins: [", "two_admins: true\nadmins: [")
-	r := s.setup().send(t, "setup", "creto.yaml", "--yes")
-	reason := s.confirmFirst(t, r.page, r.code)
-	wantText(t, r.end(t).String(), "second admin")
-	s.confirmSecond(t, r.page, reason, "Require two admins")
-	s.operator.creto(t, "setup", "creto.yaml", "--yes")
+// withoutRule is the line of the set-up file that lets one admin live through most stories.
+const withoutRule = "two_admins: false\n"
+
+// startRule needs two admins with passkeys.
+func (c *company) startRule(t *testing.T) {
+	t.Helper()
+	c.operator.edit(t, withoutRule, "")
+	printed := c.operator.with("HOME="+c.admin.home).creto(t, "setup", "creto.yaml", "--yes")
+	wantText(t, printed, "start the rule of two admins", "The rule of two admins is on.")
 }
+
+func (s *adminPair) turnOn(t *testing.T) { s.startRule(t) }
 
 func (s *adminPair) createAgent(name, team string) url.Values {
 	return url.Values{"name": {name}, "owner": {address("ada")}, "team": {team}, "supervised": {"on"}, "unenforced": {"on"}, "days": {"90"}}
@@ -325,7 +329,7 @@ func (s *adminPair) emergency(t *testing.T) {
 	s.command(t, "account move ada-agent --to research", nothing)
 
 	// One admin can lock out another, whose passkey may be stolen.
-	s.admin.change(t, "role set "+address("deputy")+" --none")
+	s.admin.change(t, "role set "+address("deputy")+" --none --leave-one-admin")
 	s.admin.change(t, "identity suspend "+address("deputy"))
 }
 

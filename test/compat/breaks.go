@@ -28,6 +28,7 @@ var Breaks = []Break{
 		Old:       "exec " + addModel + "soon",
 		New:       "! exec " + addModel + "soon",
 	},
+	{Changelog: "`--strict-names` is gone", Test: "TestCommandsAndFlags", Report: "creto setup --strict-names: removed"},
 	{Changelog: bookKinds, Test: "TestCommandsAndFlags", Report: "creto price mark: removed"},
 	{Changelog: "`usage restore` and `invoice void --lost` are gone", Test: "TestCommandsAndFlags", Report: "creto usage restore: removed"},
 	{Changelog: "`usage restore` and `invoice void --lost` are gone", Test: "TestCommandsAndFlags", Report: "creto invoice void --lost: removed"},

@@ -149,6 +149,7 @@ func (c *company) commit(by sender, confirmers []actor, edits []edit, submit fun
 			e.effect(result)
 		}
 		c.observe(!alone)
+		c.followStart()
 	}
 	return c.tell("  accepted")
 }
@@ -341,7 +342,7 @@ func (c *company) switchRule(sender, step) (string, []edit) {
 	text := map[bool]string{true: "turn the rule on", false: "turn the rule off"}[on]
 	return text, []edit{{
 		kind: ledger.KindTenantTwoAdmins, body: &ledger.TenantTwoAdminsBody{Enabled: on}, need: twoAdmins,
-		effect: func(ledger.EventResult) { c.h.ruleOn = on },
+		effect: func(ledger.EventResult) { c.h.ruleOn, c.h.ruleWaits = on, false },
 	}}
 }
 

@@ -100,9 +100,10 @@ func (c *company) redeem(s step) bool {
 		return false
 	}
 	m.seenLink = m.seenLink || invited.sawIt != "" && !linked
-	if (actor{h, m}).borrowed() && !c.h.ruleOn {
+	if (actor{h, m}).borrowed() && !c.h.ruleOn && (h != invited.sawIt || linked) {
 		c.h.doubled[h] = true
 	}
+	c.followStart()
 	c.seen["redeemed by "+who]++
 	c.seen["redeemed through "+through]++
 	c.seen[fmt.Sprint("redeemed with mailed=", invited.sawIt == "")]++

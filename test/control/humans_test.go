@@ -108,13 +108,15 @@ type suspect struct {
 
 type humans struct {
 	ruleOn bool
-	policy approvalPolicy
+	// ruleWaits means that the rule is wanted, and has not started.
+	ruleWaits bool
+	policy    approvalPolicy
 	// policyAgreed means that no single human published the policy under the rule.
 	policyAgreed bool
 
 	how map[actor]string // for each borrowed credential
-	// doubled has the humans who got another identity before the rule was on, or from a join that two
-	// admins confirmed. The rule promises nothing about them.
+	// doubled has the humans who got another identity without the rule and without an invitation's link, or
+	// from a join that two admins confirmed. The rule promises nothing about them.
 	doubled map[human]bool
 	// agreed has whatever is not covered. It is false if one human caused that under the rule.
 	agreed   map[exposable]bool

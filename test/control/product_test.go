@@ -192,6 +192,8 @@ type record struct {
 	escapes  []row
 	outside  []row
 	changes  []row
+
+	invitations []row
 }
 
 // record downloads and verifies the record of [from, to).
@@ -209,6 +211,7 @@ func (p *product) record(from, to int64) record {
 	return record{
 		complete: summary.Complete,
 		escapes:  parseCSV(files["escapes.csv"]), outside: parseCSV(files["outside.csv"]), changes: parseCSV(files["changes.csv"]),
+		invitations: parseCSV(files[controls.InvitationsFile]),
 	}
 }
 

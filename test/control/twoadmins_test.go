@@ -109,9 +109,10 @@ func playCompany(t *testing.T, steps []step, f fault) (played result) {
 	defer cleanups.run()
 	c := newCompany(newProduct(cleanups, level.Supported, f.editKinds), f)
 	defer func() { played.end(c.run, recover()) }()
+	all := slices.Concat(companyActions, startActions)
 	for _, s := range steps {
 		c.p.Advance(time.Second)
-		if companyActions[slices.IndexFunc(companyActions, func(a companyAction) bool { return a.name == s.action })].do(c, s) {
+		if all[slices.IndexFunc(all, func(a companyAction) bool { return a.name == s.action })].do(c, s) {
 			c.seen[s.action]++
 		}
 	}

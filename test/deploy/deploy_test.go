@@ -110,12 +110,12 @@ func (s *site) prepareGuide() (script string, files []string) {
 	s.run("cp", "-r", provider, tools+"/test/internal/idp")
 	file := filepath.Join(t.TempDir(), "creto.yaml")
 	// Nobody here has a passkey to approve prices or the rule of two admins.
-	const twoAdmins = "admins: [platform-lead, deputy@example.com]\ntwo_admins: true\n"
+	const twoAdmins = "admins: [platform-lead, deputy@example.com]\n"
 	before, after, found := strings.Cut(commands(t, deployGuide, "yaml"), twoAdmins)
 	if !found {
 		t.Fatalf("the file in %s lacks %q", deployGuide, twoAdmins)
 	}
-	write(t, file, before+"admins: [platform-lead]\n"+after)
+	write(t, file, before+"admins: [platform-lead]\ntwo_admins: false\n"+after)
 
 	guide := "{\n" + commands(t, deployGuide, "sh workstation") + "} | tee first-run.txt\nregister_redirect\n"
 	return guide + commands(t, deployGuide, "sh laptop"), []string{file, tools, "testdata/provider.js"}

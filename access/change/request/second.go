@@ -3,6 +3,7 @@ package request
 import (
 	"github.com/creto-systems/creto/access/people"
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter"
 	"github.com/creto-systems/creto/nhi"
@@ -70,7 +71,8 @@ func (r *Request) SecondObstacle(v ledger.View, admin nhi.ID) string {
 		return why
 	case registry.SamePerson(ledger.RegistryView(v), admin, r.First.Admin):
 		return "you confirmed it first, so another admin must confirm it too"
-	case people.SameHuman(v, admin, r.First.Admin):
+	case people.SameHuman(v, admin, r.First.Admin),
+		v.Active() >= level.DefaultTwoAdmins && people.ShareHolder(v, admin, r.First.Admin): // also to turn the rule on
 		return "one person could hold both your passkey and the first admin's, because they saw an invitation's link"
 	}
 	return ""

@@ -293,7 +293,8 @@ func parseUntil(text string) (int64, error) {
 }
 
 func newRevokePasskeyCmd(env *cmdenv.Env) *cobra.Command {
-	return &cobra.Command{
+	var guard signing.AdminGuard
+	c := &cobra.Command{
 		Use: "revoke NAME PASSKEY", Short: "Revoke a passkey",
 		Long: `Revoke a passkey by the ID that "creto approver show" prints. Earlier decisions stay valid.
 
@@ -306,8 +307,16 @@ Signed by the tenant's authority, or with --as by the person or a tenant admin.`
 				return exit.UsageError(fmt.Errorf("passkey ID %q is not a number", args[1]), "`creto approver show NAME` lists the IDs")
 			}
 			return update(c.Context(), env, args[0], func(ctx context.Context, w *signing.Actor, human nhi.ID) error {
+				person, _ := approvers.Get(ctx, w.Client, w.Tenant(), human) // the connection may not read people
+				if len(person.GetPasskeys()) == 1 {
+					if err := guard.Check(ctx, w, human); err != nil {
+						return err
+					}
+				}
 				return approvers.SignedBy(w.Client, w.Agent).Submit(ctx, &kind.RevokePasskeyBody{Human: human, Passkey: index})
 			})
 		},
 	}
+	guard.AddFlag(c)
+	return c
 }

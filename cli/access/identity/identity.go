@@ -326,6 +326,7 @@ Signed by the identity's current key or by the tenant's authority. An agent also
 
 func newIdentityStatusCmd(env *cmdenv.Env, verb, kind, short string) *cobra.Command {
 	var reason, since, key string
+	var guard signing.AdminGuard
 	c := &cobra.Command{
 		Use: verb + " IDENTITY", Short: short,
 		Long:    short + ".\n\nSigned by the tenant's authority, a tenant admin, a registrar or the identity itself. Only the\nauthority can do this to an admin or a registrar. An agent also needs --link.",
@@ -357,6 +358,11 @@ func newIdentityStatusCmd(env *cmdenv.Env, verb, kind, short string) *cobra.Comm
 			}
 			return signing.Act(c.Context(), env, signing.ByAuthority, func(ctx context.Context, w *signing.Actor) error {
 				before := lookUp(ctx, w, id)
+				if kind != registry.KindResume && key == "" && hasRole(before, roles.TenantAdmin) {
+					if err := guard.Check(ctx, w, id); err != nil {
+						return err
+					}
+				}
 				r, err := w.Do(ctx, kind, body)
 				if err != nil {
 					return err
@@ -378,6 +384,7 @@ func newIdentityStatusCmd(env *cmdenv.Env, verb, kind, short string) *cobra.Comm
 	c.Flags().StringVar(&reason, "reason", "unspecified", "reason for the permanent log, up to 32 characters; no personal data")
 	if verb != "resume" {
 		c.Flags().StringVar(&since, "compromised-since", "", "distrust signatures from this time (RFC 3339, or a duration before now)")
+		guard.AddFlag(c)
 	}
 	if verb == "revoke" {
 		c.Flags().StringVar(&key, "key-id", "", "revoke only this key of the identity")

@@ -42,6 +42,7 @@ func (r roleRow) QuietID() string { return r.Method }
 func NewRoleCmd(env *cmdenv.Env) *cobra.Command {
 	var cluster, none bool
 	var remove []string
+	var guard signing.AdminGuard
 	set := &cobra.Command{
 		Use: "set IDENTITY ROLE...", Short: "Set an identity's roles",
 		Long: `Set an identity's roles. Until you set them, an identity has the default roles for its type.
@@ -90,6 +91,11 @@ admin with the security role. Admins cannot remove their own security role.`,
 				if list, err = parseRoles(next); err != nil {
 					return err
 				}
+				if hasRole(before, roles.TenantAdmin) && !slices.Contains(list, roles.TenantAdmin) {
+					if err := guard.Check(ctx, w, id); err != nil {
+						return err
+					}
+				}
 				body, err := (&ledger.RoleSetBody{ID: id, Roles: list}).Encode()
 				if err != nil {
 					return exit.UsageError(err)
@@ -114,6 +120,7 @@ admin with the security role. Admins cannot remove their own security role.`,
 	set.Flags().BoolVar(&cluster, "cluster", false, "set an admin's cluster roles")
 	set.Flags().BoolVar(&none, "none", false, "remove all roles")
 	set.Flags().StringArrayVar(&remove, "remove", nil, "`ROLE` to remove (repeatable)")
+	guard.AddFlag(set)
 	var text bool
 	show := &cobra.Command{
 		Use: "show", Short: "List the roles that can call each API method",

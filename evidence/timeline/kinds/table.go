@@ -26,6 +26,7 @@ import (
 	oversight "github.com/creto-systems/creto/oversight/kind"
 	"github.com/creto-systems/creto/oversight/restorereview"
 	"github.com/creto-systems/creto/oversight/toolcatalog"
+	"github.com/creto-systems/creto/oversight/twoadmins"
 	sandbox "github.com/creto-systems/creto/sandbox/kind"
 )
 
@@ -337,6 +338,9 @@ func newTable() map[string]Kind {
 		ledger.KindTenantTwoAdmins: {Body: ledger.TenantTwoAdminsBody{},
 			OCSF:   "turn/turned the rule of two admins off",
 			Action: "change the rule of two admins", Family: "two admins"},
+		twoadmins.KindWant: {Body: twoadmins.WantBody{},
+			OCSF:   "cancel/canceled the start of the rule of two admins",
+			Action: "set whether the rule of two admins starts", Family: "two admins"},
 		ledger.KindTenantLimits: {Backup: Awaited, Body: ledger.TenantLimitsBody{},
 			OCSF: "set/set the limits of tenant {tenant}"},
 		ledger.KindTimeClear: {Body: ledger.TimeClearBody{}},

@@ -50,7 +50,7 @@ func newPage(state *approvalapi.State, req *cretov1.ReadControlRecordRequest) (*
 	if !ok || leaf.Kind != control.StatementKind && leaf.Kind != control.StatementKindV2 || !leaf.Outcome.Code.Accepted() || canon.Unmarshal(leaf.Detail, &p.statement) != nil {
 		return nil, status.Errorf(codes.NotFound, "event %d is not a %s", req.GetStatementIndex(), control.StatementKind)
 	}
-	p.selection.Version = p.statement.Version()
+	p.selection.Version, p.selection.HoldersFrom = p.statement.Version(), p.statement.HoldersFrom()
 	if req.GetCursor() == "" {
 		p.begin(control.Earlier)
 		return p, nil

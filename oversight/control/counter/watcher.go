@@ -47,7 +47,8 @@ func (w Watcher) After(v ledger.View, e ledger.Effect) ledger.Decision {
 	operator, claimed := setuprun.OperatorOf(v, e.Event, e.Time)
 	unchecked := accepted && e.Leaf.Kind == control.KindUnchecked
 	step, budgets := accepted && isStep(v, e.Event), writesQuota(v, e)
-	if !changes && !joins && !claimed && !unchecked && !step && !budgets && !canBePending(e.Event) && !oversight.Judges(e.Leaf.Kind) {
+	rule := changesRuleStart(v, e)
+	if !rule && !changes && !joins && !claimed && !unchecked && !step && !budgets && !canBePending(e.Event) && !oversight.Judges(e.Leaf.Kind) {
 		return ledger.Decision{}
 	}
 	u := newUpdate(v, e.Event, e.Leaf.Index, e.Time)
@@ -70,6 +71,9 @@ func (w Watcher) After(v ledger.View, e ledger.Effect) ledger.Decision {
 		u.linkAuthorization(e, s)
 	default:
 		u.linkTakeover(s)
+	}
+	if rule {
+		u.linkRuleStart(e)
 	}
 	recorded := u.advanced || budgets || e.Leaf.Kind == control.KindRename || control.IsConfiguration(e.Leaf.Kind)
 	if claimed && accepted && recorded {

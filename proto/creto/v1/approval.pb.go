@@ -2453,6 +2453,8 @@ type ListApproversRequest struct {
 	Cursor string `protobuf:"bytes,3,opt,name=cursor,proto3" json:"cursor,omitempty"`
 	// Also check all people, unless human is set.
 	Check bool `protobuf:"varint,4,opt,name=check,proto3" json:"check,omitempty"`
+	// With check: the IDs of people who are about to stop being admins. See PeopleCheck.leaves_one_admin.
+	Leaving []string `protobuf:"bytes,5,rep,name=leaving,proto3" json:"leaving,omitempty"`
 	// Alternative to tenant: the ID as printed by the CLI.
 	TenantText string `protobuf:"bytes,101,opt,name=tenant_text,json=tenantText,proto3" json:"tenant_text,omitempty"`
 	// Alternative to human: the ID as printed by the CLI.
@@ -2517,6 +2519,13 @@ func (x *ListApproversRequest) GetCheck() bool {
 		return x.Check
 	}
 	return false
+}
+
+func (x *ListApproversRequest) GetLeaving() []string {
+	if x != nil {
+		return x.Leaving
+	}
+	return nil
 }
 
 func (x *ListApproversRequest) GetTenantText() string {
@@ -2618,14 +2627,18 @@ type PeopleCheck struct {
 	// The first 100 pairs who have the same e-mail address, but are not revoked, held, joined or declared different.
 	Pairs     []*PeoplePair `protobuf:"bytes,1,rep,name=pairs,proto3" json:"pairs,omitempty"`
 	MorePairs bool          `protobuf:"varint,2,opt,name=more_pairs,json=morePairs,proto3" json:"more_pairs,omitempty"`
-	// The rule of two admins is on. The other fields are set only then.
+	// The rule of two admins is on. The other fields are set only then, or while it waits.
 	TwoAdmins bool `protobuf:"varint,3,opt,name=two_admins,json=twoAdmins,proto3" json:"two_admins,omitempty"`
 	// How many admins are active and have a passkey.
 	Admins uint32 `protobuf:"varint,4,opt,name=admins,proto3" json:"admins,omitempty"`
 	// Two of those can confirm a change together.
-	Together      bool `protobuf:"varint,5,opt,name=together,proto3" json:"together,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Together bool `protobuf:"varint,5,opt,name=together,proto3" json:"together,omitempty"`
+	// The rule is wanted, and starts once two admins can confirm a change together.
+	TwoAdminsWaits bool `protobuf:"varint,6,opt,name=two_admins_waits,json=twoAdminsWaits,proto3" json:"two_admins_waits,omitempty"`
+	// The rule is on, and no two admins could confirm a change without those in the request's leaving.
+	LeavesOneAdmin bool `protobuf:"varint,7,opt,name=leaves_one_admin,json=leavesOneAdmin,proto3" json:"leaves_one_admin,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *PeopleCheck) Reset() {
@@ -2689,6 +2702,20 @@ func (x *PeopleCheck) GetAdmins() uint32 {
 func (x *PeopleCheck) GetTogether() bool {
 	if x != nil {
 		return x.Together
+	}
+	return false
+}
+
+func (x *PeopleCheck) GetTwoAdminsWaits() bool {
+	if x != nil {
+		return x.TwoAdminsWaits
+	}
+	return false
+}
+
+func (x *PeopleCheck) GetLeavesOneAdmin() bool {
+	if x != nil {
+		return x.LeavesOneAdmin
 	}
 	return false
 }
@@ -3246,12 +3273,13 @@ const file_creto_v1_approval_proto_rawDesc = "" +
 	"ends_at_ns\x18\v \x01(\x03R\bendsAtNs\x12$\n" +
 	"\x0erestored_to_ns\x18\f \x01(\x03R\frestoredToNs\x12\x16\n" +
 	"\x06always\x18\r \x01(\bR\x06always\x12\x18\n" +
-	"\acommand\x18\x0e \x01(\tR\acommand\"\xdf\x01\n" +
+	"\acommand\x18\x0e \x01(\tR\acommand\"\x8a\x02\n" +
 	"\x14ListApproversRequest\x12\x1f\n" +
 	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12\x1d\n" +
 	"\x05human\x18\x02 \x01(\fB\a\xbaH\x04z\x02\x18\x10R\x05human\x12\x1f\n" +
 	"\x06cursor\x18\x03 \x01(\tB\a\xbaH\x04r\x02\x18@R\x06cursor\x12\x14\n" +
-	"\x05check\x18\x04 \x01(\bR\x05check\x12(\n" +
+	"\x05check\x18\x04 \x01(\bR\x05check\x12)\n" +
+	"\aleaving\x18\x05 \x03(\tB\x0f\xbaH\f\x92\x01\t\x10\xe8\a\"\x04r\x02\x18\x1aR\aleaving\x12(\n" +
 	"\vtenant_text\x18e \x01(\tB\a\xbaH\x04r\x02\x18\x1aR\n" +
 	"tenantText\x12&\n" +
 	"\n" +
@@ -3263,7 +3291,7 @@ const file_creto_v1_approval_proto_rawDesc = "" +
 	"\x04read\x18\x03 \x01(\v2\x12.creto.v1.ReadInfoR\x04read\x12\x1f\n" +
 	"\vconsole_url\x18\x04 \x01(\tR\n" +
 	"consoleUrl\x12+\n" +
-	"\x05check\x18\x05 \x01(\v2\x15.creto.v1.PeopleCheckR\x05check\"\xab\x01\n" +
+	"\x05check\x18\x05 \x01(\v2\x15.creto.v1.PeopleCheckR\x05check\"\xff\x01\n" +
 	"\vPeopleCheck\x12*\n" +
 	"\x05pairs\x18\x01 \x03(\v2\x14.creto.v1.PeoplePairR\x05pairs\x12\x1d\n" +
 	"\n" +
@@ -3271,7 +3299,9 @@ const file_creto_v1_approval_proto_rawDesc = "" +
 	"\n" +
 	"two_admins\x18\x03 \x01(\bR\ttwoAdmins\x12\x16\n" +
 	"\x06admins\x18\x04 \x01(\rR\x06admins\x12\x1a\n" +
-	"\btogether\x18\x05 \x01(\bR\btogether\":\n" +
+	"\btogether\x18\x05 \x01(\bR\btogether\x12(\n" +
+	"\x10two_admins_waits\x18\x06 \x01(\bR\x0etwoAdminsWaits\x12(\n" +
+	"\x10leaves_one_admin\x18\a \x01(\bR\x0eleavesOneAdmin\":\n" +
 	"\n" +
 	"PeoplePair\x12\x14\n" +
 	"\x05first\x18\x01 \x01(\tR\x05first\x12\x16\n" +

@@ -46,6 +46,8 @@ _MAX_FRAME = 4 << 20
 _FACTS = {"states": "state", "escapes": "escape"}  # the layout by chain, if it is not "facts"
 _FILE_MANAGER_FILES = (".DS_Store", "Thumbs.db", "desktop.ini")
 _REQUEST, _RESTORED, _JOIN = "approval.request", "system.tenant.restored", "identity.join"
+_INVITATION_KINDS = ("approver.invite", "approver.enroll")
+_INVITATIONS_FILE = "invitations.csv"  # only in a record with invitations from before level 9
 _GAP, _UNCHECKED = "supervision.gap", "approval.unchecked"
 _CALLS = (_REQUEST, _UNCHECKED)
 _STATES_WITH_REASON = ("confirmed", "key")
@@ -214,6 +216,8 @@ class _Verifier(Prover):
         if chain == "escapes":
             return bool(begin <= link.time < end)
         if chain == "configuration" and link.kind == _JOIN and self.version is V2:
+            return True
+        if chain == "configuration" and link.kind in _INVITATION_KINDS and link.time < min(self.statement.unobserved_from, end):
             return True
         if link.request:
             if link.request == link.index and begin <= link.time < end:
@@ -444,6 +448,8 @@ def check_directory(report: Report, directory: str) -> None:
         raise damaged(f"{CONTROL_RECORD} is not a control record")
     digests = report.summary["files"]
     unchecked = (V2 if report.summary.get("version") == V2.number else V1).unchecked_files
+    if report.summary.get("version") == V2.number and os.path.lexists(os.path.join(directory, _INVITATIONS_FILE)):
+        unchecked = (*unchecked, _INVITATIONS_FILE)
     derived = (*digests, *unchecked)
     for name in derived:
         path = os.path.join(directory, name)

@@ -5,6 +5,7 @@ tls: {cert_file: tls.crt, key_file: tls.key}
 sign_in: {issuer: "{{.Issuer}}", client_id: "{{.ClientID}}", client_secret_file: oidc.secret, scim_token_file: scim.token}
 mail: {smtp: "{{.SMTP}}", from: creto@example.com}
 admins: [platform-lead@example.com]
+two_admins: false
 prices: prices.json
 providers:
   - name: anthropic

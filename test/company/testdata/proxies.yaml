@@ -3,6 +3,7 @@ url: https://localhost
 hosts: [192.0.2.11, 192.0.2.12, 192.0.2.13]
 sign_in: {issuer: "ISSUER", client_id: "CLIENT", client_secret_file: oidc.secret, scim_token_file: scim.token}
 admins: [platform-lead@example.com]
+two_admins: false
 backups: none
 prices: prices.json
 providers:
