@@ -79,8 +79,9 @@ func (t *teamPlanner) planRecord(ctx context.Context, teams *team.Tenant, i int)
 	file, key := t.File.Teams[i], fmt.Sprintf("teams[%d]", i)
 	account := t.teams.of(file.Name)
 	want, approvers := file.Record(nil, file.OwnGroup()), []string{"group " + file.OwnGroup()}
-	if a := file.Approvers; a != nil {
-		people, found, err := t.findPeople(ctx, key+".approvers.people", a.People)
+	if a := file.Approvers; a != nil { // a person who is missing must not leave the whole group to approve
+		current, _ := teams.Stored(account)
+		people, found, err := t.findPeople(ctx, key+".approvers.people", a.People, current.People...)
 		if err != nil {
 			return nil, err
 		}
@@ -172,7 +173,7 @@ func (t *teamPlanner) planManagers(ctx context.Context, teams *team.Tenant, i in
 	describe := func(ids []nhi.ID) string { return strings.Trim(fmt.Sprint(ids), "[]") }
 	item := t.teamItem(teams, "managers of "+file.Name, key, func() string { return describe(teams.Managers(account)) })
 	item.exempt = adminkinds.Always
-	want, found, err := t.findPeople(ctx, key, file.Managers)
+	want, found, err := t.findPeople(ctx, key, file.Managers, teams.Managers(account)...)
 	if err != nil {
 		return nil, err
 	}
