@@ -125,7 +125,7 @@ func (g *Gateway) dial(ctx context.Context) error {
 		return fmt.Errorf("read %s: %w", setting, err)
 	}
 	g.id = file.ID
-	if g.idKey, err = loadIDKey(c.KeyFile, g.key.Seed()); err != nil {
+	if g.idKey, err = LoadIDKey(c.KeyFile, g.key.Seed()); err != nil {
 		return err
 	}
 	token, err := g.config.token()

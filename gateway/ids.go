@@ -25,7 +25,8 @@ func DeriveIDKey(signingSeed []byte) ([]byte, error) {
 	return hkdf.Key(sha256.New, signingSeed, nil, "creto/inference/ids/v1", sha256.Size)
 }
 
-func loadIDKey(keyFile string, signingSeed []byte) ([]byte, error) {
+// LoadIDKey returns the key that seals IDs, given the gateway's key file and the seed in it.
+func LoadIDKey(keyFile string, signingSeed []byte) ([]byte, error) {
 	key, err := boundedfile.Read(keyFile+IDKeySuffix, sha256.Size)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):

@@ -160,6 +160,8 @@ func (h *adminHandler) Decide(v View, ev *Event, at Stamp) Decision {
 	switch ev.Kind {
 	case KindNodeAdd, KindMember:
 		allowed = admin || voter
+	case KindFinalize: // the leader signs it for the admins who have confirmed it; see package setuprun
+		allowed = admin || voter && v.Active() >= level.LoginSetup
 	case KindJoinTokenRedeem, KindAct, KindDiverged:
 		allowed = voter
 	case KindReadTokenAdd, KindReadTokenRemove, KindTenantTwoAdmins:

@@ -127,7 +127,7 @@ func (au *authority) check(a *Authority, v View, k *Kind, ev *nhi.Event, at int6
 		refuse(err)
 		return
 	}
-	if a.System && !k.Nodes || a.Token != nil && a.Relay.IsZero() && (!k.Tokens || v.Active() < k.TokensSince) || !adminMay(v, a.Signer.Identity, ev) {
+	if a.System && (!k.Nodes || v.Active() < k.NodesSince) || a.Token != nil && a.Relay.IsZero() && (!k.Tokens || v.Active() < k.TokensSince) || !adminMay(v, a.Signer.Identity, ev) {
 		refuse(&registry.Error{Code: registry.CodeUnauthorized, Hop: -1})
 		return
 	}

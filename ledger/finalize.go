@@ -11,7 +11,8 @@ import (
 // and nowhere else: a binary that does not know the level stops there, whatever it makes of the rest.
 const KindFinalize = "admin.finalize"
 
-// FinalizeBody raises the active level to the next one. Signed by an admin of the system log.
+// FinalizeBody raises the active level to the next one. An admin of the system log signs it, or
+// a voter from level.LoginSetup.
 type FinalizeBody struct {
 	Level uint32 `cbor:"1,keyasint"`
 }

@@ -227,6 +227,8 @@ type Kind struct {
 	System, Everywhere bool
 	// Nodes: a node of the cluster may sign it in a tenant's log, with its key of slot 0.
 	Nodes bool
+	// NodesSince is the feature level from which Nodes applies, if that is later than Since.
+	NodesSince uint32
 	// Tokens: a node of the cluster may sign it for a caller who has a token and no key. From level 2 on.
 	Tokens bool
 	// TokensSince is the feature level from which Tokens applies, if that is later than Since.

@@ -110,6 +110,8 @@ type guard struct {
 	revokedMonitors []nhi.ID
 	// serves says whether a sandbox node has registered in a tenant.
 	serves func(tenant, id nhi.ID) bool
+	// runsSetup says whether a token can run setup. It can be nil.
+	runsSetup func(token []byte) bool
 	// exists says whether there is a tenant.
 	exists func(tenant nhi.ID) bool
 	// learn hears the gRPC address that a voter tells about itself; nil = nobody listens.
@@ -209,7 +211,7 @@ func (g *guard) allow(ctx context.Context, c caller, method string) error {
 	if open(roles.Cluster) {
 		return nil
 	}
-	look := func() held { return held{own: g.inCluster(c)} }
+	look := func() held { return held{own: g.overCluster(c)} }
 	h := look()
 	ok := h.allow(g.engine, r.action, roles.Cluster)
 	// Peer calls are left out: the barrier itself makes one.
@@ -264,7 +266,7 @@ func (g *guard) allowRequest(ctx context.Context, c caller, method string, req a
 		return held{}, 0, refuse(KindInvalid, "tenant has %d bytes, want 16", len(raw))
 	case nhi.ID(raw).IsZero():
 		// But for its keys, the system log is for the cluster's own.
-		on, look = roles.System, func() held { return held{own: g.inCluster(c) &^ roles.SetOf(roles.Sandbox)} }
+		on, look = roles.System, func() held { return held{own: g.overCluster(c) &^ roles.SetOf(roles.Sandbox)} }
 	default:
 		on, look = roles.Tenant, func() held {
 			h := g.inTenant(c, nhi.ID(raw))

@@ -193,6 +193,9 @@ var methods = map[string]rule{
 	cretov1.ChangeService_GetChange_FullMethodName:             of(roles.ChangeRequest),
 	cretov1.ChangeService_WithdrawChange_FullMethodName:        of(roles.ChangeRequest),
 	cretov1.SetupService_ClaimSetupRun_FullMethodName:          of(roles.ChangeRequest),
+	cretov1.SetupService_GetSetupAccess_FullMethodName:         of(roles.ChangeRequest),
+	cretov1.SetupService_RecordSetupRun_FullMethodName:         of(roles.ChangeRequest),
+	cretov1.SetupService_FinalizeSetupLevel_FullMethodName:     of(roles.ChangeRequest),
 	cretov1.ChangeService_GetChangeSettings_FullMethodName:     of(roles.PolicyRead),
 
 	cretov1.ActivityService_SearchToolCalls_FullMethodName: of(roles.ApprovalRead), // see activityReader

@@ -59,6 +59,9 @@ var notReads = map[string]bool{
 	cretov1.ChangeService_RequestChange_FullMethodName:             true,
 	cretov1.LargeChangeService_StoreChangeChunk_FullMethodName:     true,
 	cretov1.SetupService_ClaimSetupRun_FullMethodName:              true,
+	cretov1.SetupService_GetSetupAccess_FullMethodName:             true, // the first step of a write
+	cretov1.SetupService_RecordSetupRun_FullMethodName:             true,
+	cretov1.SetupService_FinalizeSetupLevel_FullMethodName:         true,
 	cretov1.ChangeService_WithdrawChange_FullMethodName:            true,
 	cretov1.ChangeService_GetChange_FullMethodName:                 true, // waits for the result of a write
 	cretov1.ControlService_StateControlRecord_FullMethodName:       true,

@@ -88,7 +88,7 @@ func (s *Server) register() error {
 	wrap := func(local bool) *wrapper {
 		w := &wrapper{log: s.log, validate: validate, stopping: s.stopping, drains: s.drains, room: room, record: s.recordAct, largeAddendum: edgeState{s.ledger, s.views}.largeAddendum, limiter: s.limiter, denials: denials, tokenOf: s.tokens.LastTenant, reserve: s.edge.Reserve, calls: s.metrics.calls, guard: &guard{
 			local: local, source: s.source, engine: engine, applied: s.ledger.AppliedIndex, admin: s.adminRoles, member: s.memberRoles,
-			token: s.tokenRoles, current: s.gate.Sync, serving: s.serving.Load,
+			token: s.tokenRoles, current: s.gate.Sync, serving: s.serving.Load, runsSetup: setupHost{s}.isAdminLogin,
 			voter:   func(id nhi.ID) bool { return s.isMember(id, registry.RoleVoter) },
 			sandbox: func(id nhi.ID) bool { return s.isMember(id, registry.RoleSandbox) },
 			removed: removals{s}.include,
@@ -182,6 +182,9 @@ func (s *Server) services(g grpc.ServiceRegistrar) {
 	})
 	changes := &changeapi.Service{
 		Approvals: s.newApprovalService(), Token: signer{s}.token, Submit: s.submitAsNode, Kind: s.ledger.Kind, Result: whole, Now: s.now,
+	}
+	if s.opt.SetupDigestKey != nil {
+		changes.Host = setupHost{s}
 	}
 	cretov1.RegisterChangeServiceServer(g, changes)
 	cretov1.RegisterLargeChangeServiceServer(g, changes)

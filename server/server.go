@@ -78,6 +78,9 @@ type Options struct {
 	Inference InferenceGateway
 	// Upstreams, if set, connects the gateways with the ledger's lists of providers and MCP servers.
 	Upstreams *Upstreams
+	// SetupDigestKey is set if `creto setup` has written the settings. The admins of the gateway's tenant
+	// can then run setup with their logins, and get the key that it returns.
+	SetupDigestKey func() ([]byte, error)
 	// Reload makes the node read its gateways' files and its api_tls certificate again.
 	Reload <-chan os.Signal
 

@@ -1,5 +1,5 @@
-// Package setuprun defines the events by which runs of `creto setup` learn of each other, and name their
-// operator.
+// Package setuprun defines the events by which runs of `creto setup` learn of each other, name their
+// operator, and get the admins' consent to a new feature level.
 package setuprun
 
 import (
@@ -11,14 +11,16 @@ import (
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/canon"
+	"github.com/creto-systems/creto/nhi/registry"
 )
 
-// Kind starts or ends a run. The authority or a tenant admin signs it.
+// Kind starts or ends a run. The authority or a tenant admin signs it. From level.LoginSetup, a
+// node can sign it for an admin's login.
 const Kind = "setup.run"
 
 // tableRun has the index of the last accepted Kind event under an empty key, followed by a time limit
 // while that run lasts. Under an instance, it has the operator's ID ‖ the end of their claim.
-// Under "e" ‖ an instance, it has an Emergency.
+// Under "e" ‖ an instance, it has an Emergency. Under "f", it has the level that admins have confirmed.
 const tableRun ledger.Table = 0x97
 
 // Body is the body of a Kind event.
@@ -52,7 +54,9 @@ func Kinds() []ledger.Kind {
 		_, err := Decode(ev)
 		return err
 	}
-	return []ledger.Kind{{Name: Kind, Since: level.SetupRuns, Handler: handler{}, Check: check, InApply: true, DiscardRefused: true}, operatorKind(), emergencyKind()}
+	run := ledger.Kind{Name: Kind, Since: level.SetupRuns, Handler: handler{}, Check: check, InApply: true, DiscardRefused: true}
+	run.Nodes, run.NodesSince = true, level.LoginSetup
+	return []ledger.Kind{run, finalizeKind(), operatorKind(), emergencyKind()}
 }
 
 // Last returns the index of the last accepted Kind event, or 0.
@@ -78,10 +82,12 @@ func (handler) Decide(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.D
 	switch ev.Kind {
 	case OperatorKind:
 		return decideOperator(v, ev, at.Time)
+	case FinalizeKind:
+		return decideFinalize(v, ev)
 	case EmergencyKind:
 		return decideEmergency(v, ev, at.Time)
 	}
-	if !ledger.ByTenantAdmin(v, ev) {
+	if byVoter := ev.SignerSystem && ev.Signer.Role == registry.RoleVoter; !byVoter && !ledger.ByTenantAdmin(v, ev) {
 		return ledger.Decision{Outcome: verify.OutcomeUnauthorized}
 	}
 	b, err := Decode(ev.Event)

@@ -54,6 +54,8 @@ type Service struct {
 	Kind   func(name string) (ledger.Kind, bool)
 	Result func(edge.Result) *cretov1.Result
 	Now    func() int64 // the ledger's clock, in Unix nanoseconds
+	// Host is nil unless setup has written the node's settings.
+	Host SetupHost
 }
 
 // RequestChange implements cretov1.ChangeServiceServer.

@@ -116,7 +116,7 @@ var rules = []rule{
 		"quota.account.close", "quota.account.move", "quota.correct", "quota.grant", "quota.raise", "quota.release", "quota.renumber", "quota.set", "quota.share",
 		"restore.change", "restore.coverage", "restore.number", "restore.review", "restore.usage",
 		"sandbox.bind", "sandbox.budget", "sandbox.node", "sandbox.offer", "sandbox.sample", "sandbox.stop", "sandbox.template",
-		"sandbox.template.budget", "sandbox.template.remove", "sandbox.token", "sandbox.usage", "setup.operator",
+		"sandbox.template.budget", "sandbox.template.remove", "sandbox.token", "sandbox.usage", "setup.finalize", "setup.operator",
 		"stripe.batch", "stripe.cancel", "stripe.customer", "stripe.entitled", "stripe.notice", "stripe.payer", "stripe.payment",
 		"stripe.refresh", "stripe.resolve", "stripe.sent", "stripe.set",
 		"subscription.cancel", "subscription.pause", "subscription.resume", "supervision.gap", "team.managers",

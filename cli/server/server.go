@@ -16,6 +16,7 @@ import (
 	"github.com/creto-systems/creto/gateway/embedded"
 	"github.com/creto-systems/creto/server"
 	"github.com/creto-systems/creto/server/datadir"
+	"github.com/creto-systems/creto/setup/recovery"
 )
 
 func nodeFlags(c *cobra.Command) {
@@ -108,6 +109,9 @@ func serve(ctx context.Context, env *cmdenv.Env, cfg *datadir.Config) error {
 		gw = embedded.New(cfg.Path(c.Config), host, log)
 		gw.SetSource(opt.Upstreams.Providers)
 		opt.Inference = gw
+		if cfg.FromSetup() {
+			opt.SetupDigestKey = func() ([]byte, error) { return recovery.ReadDigestKey(host.KeyFile) }
+		}
 	}
 	s, err := server.New(*cfg, opt)
 	if err != nil {

@@ -25,6 +25,7 @@ var table = map[string]Row{
 	"restore.change":              {Exempt: Always},
 	"restore.review":              {Confirmable: 9, Confirmed: Directly},
 	"setup.emergency":             {Exempt: Always},
+	"setup.finalize":              {Confirmable: 9, Signers: DelegatedAdmins},
 	"setup.operator":              {Exempt: Always},
 	"setup.run":                   {Exempt: Always},
 
@@ -102,7 +103,7 @@ var table = map[string]Row{
 
 	// Providers and MCP servers
 	"upstream.record": {Recorded: 9, Mailed: 9, Exempt: Always},
-	"upstream.remove": {Recorded: 9, Mailed: 9, Exempt: Always, Signers: DelegatedAdmins},
+	"upstream.remove": {Recorded: 9, Mailed: 9, Confirmable: 9, Exempt: Always, Signers: DelegatedAdmins},
 	"upstream.set":    {Recorded: 9, Mailed: 9, Confirmable: 9, Exempt: ByBody, Signers: DelegatedAdmins},
 
 	// Notifications and messages

@@ -45,7 +45,7 @@ message.send meter.define node.diverged outbox.callback outbox.sent outbox.take 
 quota.account.customer quota.account.rename quota.close quota.correct quota.grant quota.raise
 quota.release quota.renumber quota.reserve quota.settle quota.writeoff restore.change restore.coverage restore.number restore.review restore.usage sandbox.bind
 sandbox.claim sandbox.create sandbox.extend sandbox.node sandbox.offer sandbox.sample sandbox.token
-sandbox.usage setup.emergency setup.operator setup.run stripe.batch stripe.cancel stripe.notice
+sandbox.usage setup.emergency setup.finalize setup.operator setup.run stripe.batch stripe.cancel stripe.notice
 stripe.payment stripe.refresh stripe.resolve stripe.sent supervision.gap system.access.unconfirmed
 system.approval.causes system.approval.closed system.approval.escalated system.approval.expired
 system.approval.granted system.approval.lapsed system.approval.unknown system.archived

@@ -60,6 +60,7 @@ var protectedPhrases = map[string]string{
 	KindRename:                    "renamed the account SUBJECT",
 	"restore.review":              "ended the review of a restore",
 	"sandbox.template":            "set the sandbox template NAME",
+	"setup.finalize":              "allowed finalizing a feature level",
 	kind.SetTeam:                  "set the team SUBJECT",
 	"token.create":                "created a token for SUBJECT",
 	"upstream.set":                "set NAME",

@@ -101,7 +101,7 @@ func TestAnAdminsLoginSendsWhatTheirKeySigns(t *testing.T) {
 		"admin.tenant.member_default", "admin.tenant.strict", // setup decides these
 		"approver.invite",     // its sender would learn the secret
 		"delegation.register", // its issuer signs it
-		"sandbox.kill", "setup.run", "upstream.remove",
+		"sandbox.kill", "setup.run",
 	}
 	var got []string
 	for kind, row := range rightsTable {

@@ -85,6 +85,7 @@ var rightsTable = map[string]rightsRow{
 	"control.statement.v2": {nobody, `{}`},
 	"setup.operator":       {nobody, `{"human":$TEAM,"instance":"0102030405060708"}`},
 	"setup.emergency":      {nobody, `{"reason":$DIGEST}`},
+	"setup.finalize":       {optedIn, `{"level":1000}`},
 	"setup.run":            {optedIn, `{"seen":1000000000,"record":$DIGEST}`},
 	"workload.starters":    {optedIn, `{"name":"bound","required":true}`},
 	"workload.unbind":      {deputies, `{"name":"bound"}`},

@@ -2,10 +2,7 @@
 package recovery
 
 import (
-	"crypto/hmac"
-	"crypto/sha256"
 	"errors"
-	"fmt"
 	"io"
 	"slices"
 
@@ -47,6 +44,10 @@ type Data struct {
 	Retired []RetiredKeys `json:"retired,omitempty"` // oldest first
 	// Rotation is set until the cluster has the keys above, and refuses the retired ones.
 	Rotation *Rotation `json:"rotation,omitempty"`
+
+	// These are set only by FromSummary.
+	summary   *Summary
+	digestKey []byte
 }
 
 // maxOldTrusts keeps the file well below its size limit.
@@ -108,13 +109,4 @@ func newKey(random io.Reader, role string, tenant nhi.ID) (keyfile.Key, error) {
 		return keyfile.Key{}, err
 	}
 	return keyfile.Key{Role: role, Tenant: tenant, ID: id, Suite: key.Public().Suite(), Seed: key.Seed()}, idErr
-}
-
-// Digest returns a keyed hash, which keeps its reader from testing guesses of a secret in the text.
-// Its key outlasts rotations.
-func (r *Data) Digest(text string) string {
-	keys := r.KeysOf(r.Gateway)
-	mac := hmac.New(sha256.New, keys[len(keys)-1].Seed)
-	mac.Write([]byte(text))
-	return fmt.Sprintf("%.8x", mac.Sum(nil))
 }

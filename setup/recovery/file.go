@@ -30,6 +30,8 @@ type File struct {
 	CA       *spiffe.CA     // the newest that every node trusts
 	Source   *spiffe.Source // the first admin's certificate, which exists only in memory
 	AdminKey *nhi.PrivateKey
+	// Token is an admin's login. It replaces the credentials above in a run without the file.
+	Token string
 }
 
 // PathFor returns the name of a description's recovery file: creto.recovery for creto.yaml.

@@ -87,6 +87,7 @@ var withoutGenerator = map[string][]string{
 	"it only confirms what a registrar made, and the steps have no registrar":             {registry.KindConfirm},
 	"it only ends the pause after a restore, and the steps have no restore":               {"restore.review"},
 	"only a node signs it, and package domains tests that":                                {"upstream.record"},
+	"it only allows an upgrade, and no step depends on who raises the level":              {"setup.finalize"},
 	"it only routes notices": {"channel.set", "channel.remove"},
 	"it only removes old records": {
 		"admin.retention.set", "admin.erase.subject", "admin.hold.release", registry.KindErase,

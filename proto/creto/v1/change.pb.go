@@ -739,6 +739,316 @@ func (*ClaimSetupRunResponse) Descriptor() ([]byte, []int) {
 	return file_creto_v1_change_proto_rawDescGZIP(), []int{11}
 }
 
+type GetSetupAccessRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Tenant        []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetSetupAccessRequest) Reset() {
+	*x = GetSetupAccessRequest{}
+	mi := &file_creto_v1_change_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetSetupAccessRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetSetupAccessRequest) ProtoMessage() {}
+
+func (x *GetSetupAccessRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_change_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetSetupAccessRequest.ProtoReflect.Descriptor instead.
+func (*GetSetupAccessRequest) Descriptor() ([]byte, []int) {
+	return file_creto_v1_change_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *GetSetupAccessRequest) GetTenant() []byte {
+	if x != nil {
+		return x.Tenant
+	}
+	return nil
+}
+
+type GetSetupAccessResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The cluster's CA certificates, in PEM.
+	Bundle []byte `protobuf:"bytes,1,opt,name=bundle,proto3" json:"bundle,omitempty"`
+	// The key of the digests in creto.state. No other key follows from it.
+	DigestKey []byte `protobuf:"bytes,2,opt,name=digest_key,json=digestKey,proto3" json:"digest_key,omitempty"`
+	// The feature level of the last setup.finalize event, or 0.
+	ConfirmedLevel uint32 `protobuf:"varint,3,opt,name=confirmed_level,json=confirmedLevel,proto3" json:"confirmed_level,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
+}
+
+func (x *GetSetupAccessResponse) Reset() {
+	*x = GetSetupAccessResponse{}
+	mi := &file_creto_v1_change_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetSetupAccessResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetSetupAccessResponse) ProtoMessage() {}
+
+func (x *GetSetupAccessResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_change_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetSetupAccessResponse.ProtoReflect.Descriptor instead.
+func (*GetSetupAccessResponse) Descriptor() ([]byte, []int) {
+	return file_creto_v1_change_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *GetSetupAccessResponse) GetBundle() []byte {
+	if x != nil {
+		return x.Bundle
+	}
+	return nil
+}
+
+func (x *GetSetupAccessResponse) GetDigestKey() []byte {
+	if x != nil {
+		return x.DigestKey
+	}
+	return nil
+}
+
+func (x *GetSetupAccessResponse) GetConfirmedLevel() uint32 {
+	if x != nil {
+		return x.ConfirmedLevel
+	}
+	return 0
+}
+
+type RecordSetupRunRequest struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Tenant []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	// Size of the log that the run has read. The event is refused if another run has followed.
+	SeenTreeSize uint64 `protobuf:"varint,2,opt,name=seen_tree_size,json=seenTreeSize,proto3" json:"seen_tree_size,omitempty"`
+	// The addendum of the setup.run event.
+	Record []byte `protobuf:"bytes,3,opt,name=record,proto3" json:"record,omitempty"`
+	// True at the start of a run.
+	Running       bool `protobuf:"varint,4,opt,name=running,proto3" json:"running,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RecordSetupRunRequest) Reset() {
+	*x = RecordSetupRunRequest{}
+	mi := &file_creto_v1_change_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RecordSetupRunRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RecordSetupRunRequest) ProtoMessage() {}
+
+func (x *RecordSetupRunRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_change_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RecordSetupRunRequest.ProtoReflect.Descriptor instead.
+func (*RecordSetupRunRequest) Descriptor() ([]byte, []int) {
+	return file_creto_v1_change_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *RecordSetupRunRequest) GetTenant() []byte {
+	if x != nil {
+		return x.Tenant
+	}
+	return nil
+}
+
+func (x *RecordSetupRunRequest) GetSeenTreeSize() uint64 {
+	if x != nil {
+		return x.SeenTreeSize
+	}
+	return 0
+}
+
+func (x *RecordSetupRunRequest) GetRecord() []byte {
+	if x != nil {
+		return x.Record
+	}
+	return nil
+}
+
+func (x *RecordSetupRunRequest) GetRunning() bool {
+	if x != nil {
+		return x.Running
+	}
+	return false
+}
+
+type RecordSetupRunResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Result        *Result                `protobuf:"bytes,1,opt,name=result,proto3" json:"result,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RecordSetupRunResponse) Reset() {
+	*x = RecordSetupRunResponse{}
+	mi := &file_creto_v1_change_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RecordSetupRunResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RecordSetupRunResponse) ProtoMessage() {}
+
+func (x *RecordSetupRunResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_change_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RecordSetupRunResponse.ProtoReflect.Descriptor instead.
+func (*RecordSetupRunResponse) Descriptor() ([]byte, []int) {
+	return file_creto_v1_change_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *RecordSetupRunResponse) GetResult() *Result {
+	if x != nil {
+		return x.Result
+	}
+	return nil
+}
+
+type FinalizeSetupLevelRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Tenant        []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Level         uint32                 `protobuf:"varint,2,opt,name=level,proto3" json:"level,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FinalizeSetupLevelRequest) Reset() {
+	*x = FinalizeSetupLevelRequest{}
+	mi := &file_creto_v1_change_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FinalizeSetupLevelRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FinalizeSetupLevelRequest) ProtoMessage() {}
+
+func (x *FinalizeSetupLevelRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_change_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FinalizeSetupLevelRequest.ProtoReflect.Descriptor instead.
+func (*FinalizeSetupLevelRequest) Descriptor() ([]byte, []int) {
+	return file_creto_v1_change_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *FinalizeSetupLevelRequest) GetTenant() []byte {
+	if x != nil {
+		return x.Tenant
+	}
+	return nil
+}
+
+func (x *FinalizeSetupLevelRequest) GetLevel() uint32 {
+	if x != nil {
+		return x.Level
+	}
+	return 0
+}
+
+type FinalizeSetupLevelResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FinalizeSetupLevelResponse) Reset() {
+	*x = FinalizeSetupLevelResponse{}
+	mi := &file_creto_v1_change_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FinalizeSetupLevelResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FinalizeSetupLevelResponse) ProtoMessage() {}
+
+func (x *FinalizeSetupLevelResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_change_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FinalizeSetupLevelResponse.ProtoReflect.Descriptor instead.
+func (*FinalizeSetupLevelResponse) Descriptor() ([]byte, []int) {
+	return file_creto_v1_change_proto_rawDescGZIP(), []int{17}
+}
+
 var File_creto_v1_change_proto protoreflect.FileDescriptor
 
 const file_creto_v1_change_proto_rawDesc = "" +
@@ -796,16 +1106,37 @@ const file_creto_v1_change_proto_rawDesc = "" +
 	"\x14ClaimSetupRunRequest\x12\x1f\n" +
 	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12#\n" +
 	"\binstance\x18\x02 \x01(\fB\a\xbaH\x04z\x02h\bR\binstance\"\x17\n" +
-	"\x15ClaimSetupRunResponse2\xda\x02\n" +
+	"\x15ClaimSetupRunResponse\"8\n" +
+	"\x15GetSetupAccessRequest\x12\x1f\n" +
+	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\"x\n" +
+	"\x16GetSetupAccessResponse\x12\x16\n" +
+	"\x06bundle\x18\x01 \x01(\fR\x06bundle\x12\x1d\n" +
+	"\n" +
+	"digest_key\x18\x02 \x01(\fR\tdigestKey\x12'\n" +
+	"\x0fconfirmed_level\x18\x03 \x01(\rR\x0econfirmedLevel\"\x90\x01\n" +
+	"\x15RecordSetupRunRequest\x12\x1f\n" +
+	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12$\n" +
+	"\x0eseen_tree_size\x18\x02 \x01(\x04R\fseenTreeSize\x12\x16\n" +
+	"\x06record\x18\x03 \x01(\fR\x06record\x12\x18\n" +
+	"\arunning\x18\x04 \x01(\bR\arunning\"B\n" +
+	"\x16RecordSetupRunResponse\x12(\n" +
+	"\x06result\x18\x01 \x01(\v2\x10.creto.v1.ResultR\x06result\"R\n" +
+	"\x19FinalizeSetupLevelRequest\x12\x1f\n" +
+	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12\x14\n" +
+	"\x05level\x18\x02 \x01(\rR\x05level\"\x1c\n" +
+	"\x1aFinalizeSetupLevelResponse2\xda\x02\n" +
 	"\rChangeService\x12P\n" +
 	"\rRequestChange\x12\x1e.creto.v1.RequestChangeRequest\x1a\x1f.creto.v1.RequestChangeResponse\x12D\n" +
 	"\tGetChange\x12\x1a.creto.v1.GetChangeRequest\x1a\x1b.creto.v1.GetChangeResponse\x12S\n" +
 	"\x0eWithdrawChange\x12\x1f.creto.v1.WithdrawChangeRequest\x1a .creto.v1.WithdrawChangeResponse\x12\\\n" +
 	"\x11GetChangeSettings\x12\".creto.v1.GetChangeSettingsRequest\x1a#.creto.v1.GetChangeSettingsResponse2o\n" +
 	"\x12LargeChangeService\x12Y\n" +
-	"\x10StoreChangeChunk\x12!.creto.v1.StoreChangeChunkRequest\x1a\".creto.v1.StoreChangeChunkResponse2`\n" +
+	"\x10StoreChangeChunk\x12!.creto.v1.StoreChangeChunkRequest\x1a\".creto.v1.StoreChangeChunkResponse2\xeb\x02\n" +
 	"\fSetupService\x12P\n" +
-	"\rClaimSetupRun\x12\x1e.creto.v1.ClaimSetupRunRequest\x1a\x1f.creto.v1.ClaimSetupRunResponseB7Z5github.com/creto-systems/creto/proto/creto/v1;cretov1b\x06proto3"
+	"\rClaimSetupRun\x12\x1e.creto.v1.ClaimSetupRunRequest\x1a\x1f.creto.v1.ClaimSetupRunResponse\x12S\n" +
+	"\x0eGetSetupAccess\x12\x1f.creto.v1.GetSetupAccessRequest\x1a .creto.v1.GetSetupAccessResponse\x12S\n" +
+	"\x0eRecordSetupRun\x12\x1f.creto.v1.RecordSetupRunRequest\x1a .creto.v1.RecordSetupRunResponse\x12_\n" +
+	"\x12FinalizeSetupLevel\x12#.creto.v1.FinalizeSetupLevelRequest\x1a$.creto.v1.FinalizeSetupLevelResponseB7Z5github.com/creto-systems/creto/proto/creto/v1;cretov1b\x06proto3"
 
 var (
 	file_creto_v1_change_proto_rawDescOnce sync.Once
@@ -819,44 +1150,57 @@ func file_creto_v1_change_proto_rawDescGZIP() []byte {
 	return file_creto_v1_change_proto_rawDescData
 }
 
-var file_creto_v1_change_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
+var file_creto_v1_change_proto_msgTypes = make([]protoimpl.MessageInfo, 18)
 var file_creto_v1_change_proto_goTypes = []any{
-	(*RequestChangeRequest)(nil),      // 0: creto.v1.RequestChangeRequest
-	(*RequestChangeResponse)(nil),     // 1: creto.v1.RequestChangeResponse
-	(*StoreChangeChunkRequest)(nil),   // 2: creto.v1.StoreChangeChunkRequest
-	(*StoreChangeChunkResponse)(nil),  // 3: creto.v1.StoreChangeChunkResponse
-	(*GetChangeRequest)(nil),          // 4: creto.v1.GetChangeRequest
-	(*GetChangeResponse)(nil),         // 5: creto.v1.GetChangeResponse
-	(*WithdrawChangeRequest)(nil),     // 6: creto.v1.WithdrawChangeRequest
-	(*WithdrawChangeResponse)(nil),    // 7: creto.v1.WithdrawChangeResponse
-	(*GetChangeSettingsRequest)(nil),  // 8: creto.v1.GetChangeSettingsRequest
-	(*GetChangeSettingsResponse)(nil), // 9: creto.v1.GetChangeSettingsResponse
-	(*ClaimSetupRunRequest)(nil),      // 10: creto.v1.ClaimSetupRunRequest
-	(*ClaimSetupRunResponse)(nil),     // 11: creto.v1.ClaimSetupRunResponse
-	(*Result)(nil),                    // 12: creto.v1.Result
-	(*ReadInfo)(nil),                  // 13: creto.v1.ReadInfo
+	(*RequestChangeRequest)(nil),       // 0: creto.v1.RequestChangeRequest
+	(*RequestChangeResponse)(nil),      // 1: creto.v1.RequestChangeResponse
+	(*StoreChangeChunkRequest)(nil),    // 2: creto.v1.StoreChangeChunkRequest
+	(*StoreChangeChunkResponse)(nil),   // 3: creto.v1.StoreChangeChunkResponse
+	(*GetChangeRequest)(nil),           // 4: creto.v1.GetChangeRequest
+	(*GetChangeResponse)(nil),          // 5: creto.v1.GetChangeResponse
+	(*WithdrawChangeRequest)(nil),      // 6: creto.v1.WithdrawChangeRequest
+	(*WithdrawChangeResponse)(nil),     // 7: creto.v1.WithdrawChangeResponse
+	(*GetChangeSettingsRequest)(nil),   // 8: creto.v1.GetChangeSettingsRequest
+	(*GetChangeSettingsResponse)(nil),  // 9: creto.v1.GetChangeSettingsResponse
+	(*ClaimSetupRunRequest)(nil),       // 10: creto.v1.ClaimSetupRunRequest
+	(*ClaimSetupRunResponse)(nil),      // 11: creto.v1.ClaimSetupRunResponse
+	(*GetSetupAccessRequest)(nil),      // 12: creto.v1.GetSetupAccessRequest
+	(*GetSetupAccessResponse)(nil),     // 13: creto.v1.GetSetupAccessResponse
+	(*RecordSetupRunRequest)(nil),      // 14: creto.v1.RecordSetupRunRequest
+	(*RecordSetupRunResponse)(nil),     // 15: creto.v1.RecordSetupRunResponse
+	(*FinalizeSetupLevelRequest)(nil),  // 16: creto.v1.FinalizeSetupLevelRequest
+	(*FinalizeSetupLevelResponse)(nil), // 17: creto.v1.FinalizeSetupLevelResponse
+	(*Result)(nil),                     // 18: creto.v1.Result
+	(*ReadInfo)(nil),                   // 19: creto.v1.ReadInfo
 }
 var file_creto_v1_change_proto_depIdxs = []int32{
-	12, // 0: creto.v1.GetChangeResponse.results:type_name -> creto.v1.Result
-	13, // 1: creto.v1.GetChangeResponse.read:type_name -> creto.v1.ReadInfo
-	13, // 2: creto.v1.GetChangeSettingsResponse.read:type_name -> creto.v1.ReadInfo
-	0,  // 3: creto.v1.ChangeService.RequestChange:input_type -> creto.v1.RequestChangeRequest
-	4,  // 4: creto.v1.ChangeService.GetChange:input_type -> creto.v1.GetChangeRequest
-	6,  // 5: creto.v1.ChangeService.WithdrawChange:input_type -> creto.v1.WithdrawChangeRequest
-	8,  // 6: creto.v1.ChangeService.GetChangeSettings:input_type -> creto.v1.GetChangeSettingsRequest
-	2,  // 7: creto.v1.LargeChangeService.StoreChangeChunk:input_type -> creto.v1.StoreChangeChunkRequest
-	10, // 8: creto.v1.SetupService.ClaimSetupRun:input_type -> creto.v1.ClaimSetupRunRequest
-	1,  // 9: creto.v1.ChangeService.RequestChange:output_type -> creto.v1.RequestChangeResponse
-	5,  // 10: creto.v1.ChangeService.GetChange:output_type -> creto.v1.GetChangeResponse
-	7,  // 11: creto.v1.ChangeService.WithdrawChange:output_type -> creto.v1.WithdrawChangeResponse
-	9,  // 12: creto.v1.ChangeService.GetChangeSettings:output_type -> creto.v1.GetChangeSettingsResponse
-	3,  // 13: creto.v1.LargeChangeService.StoreChangeChunk:output_type -> creto.v1.StoreChangeChunkResponse
-	11, // 14: creto.v1.SetupService.ClaimSetupRun:output_type -> creto.v1.ClaimSetupRunResponse
-	9,  // [9:15] is the sub-list for method output_type
-	3,  // [3:9] is the sub-list for method input_type
-	3,  // [3:3] is the sub-list for extension type_name
-	3,  // [3:3] is the sub-list for extension extendee
-	0,  // [0:3] is the sub-list for field type_name
+	18, // 0: creto.v1.GetChangeResponse.results:type_name -> creto.v1.Result
+	19, // 1: creto.v1.GetChangeResponse.read:type_name -> creto.v1.ReadInfo
+	19, // 2: creto.v1.GetChangeSettingsResponse.read:type_name -> creto.v1.ReadInfo
+	18, // 3: creto.v1.RecordSetupRunResponse.result:type_name -> creto.v1.Result
+	0,  // 4: creto.v1.ChangeService.RequestChange:input_type -> creto.v1.RequestChangeRequest
+	4,  // 5: creto.v1.ChangeService.GetChange:input_type -> creto.v1.GetChangeRequest
+	6,  // 6: creto.v1.ChangeService.WithdrawChange:input_type -> creto.v1.WithdrawChangeRequest
+	8,  // 7: creto.v1.ChangeService.GetChangeSettings:input_type -> creto.v1.GetChangeSettingsRequest
+	2,  // 8: creto.v1.LargeChangeService.StoreChangeChunk:input_type -> creto.v1.StoreChangeChunkRequest
+	10, // 9: creto.v1.SetupService.ClaimSetupRun:input_type -> creto.v1.ClaimSetupRunRequest
+	12, // 10: creto.v1.SetupService.GetSetupAccess:input_type -> creto.v1.GetSetupAccessRequest
+	14, // 11: creto.v1.SetupService.RecordSetupRun:input_type -> creto.v1.RecordSetupRunRequest
+	16, // 12: creto.v1.SetupService.FinalizeSetupLevel:input_type -> creto.v1.FinalizeSetupLevelRequest
+	1,  // 13: creto.v1.ChangeService.RequestChange:output_type -> creto.v1.RequestChangeResponse
+	5,  // 14: creto.v1.ChangeService.GetChange:output_type -> creto.v1.GetChangeResponse
+	7,  // 15: creto.v1.ChangeService.WithdrawChange:output_type -> creto.v1.WithdrawChangeResponse
+	9,  // 16: creto.v1.ChangeService.GetChangeSettings:output_type -> creto.v1.GetChangeSettingsResponse
+	3,  // 17: creto.v1.LargeChangeService.StoreChangeChunk:output_type -> creto.v1.StoreChangeChunkResponse
+	11, // 18: creto.v1.SetupService.ClaimSetupRun:output_type -> creto.v1.ClaimSetupRunResponse
+	13, // 19: creto.v1.SetupService.GetSetupAccess:output_type -> creto.v1.GetSetupAccessResponse
+	15, // 20: creto.v1.SetupService.RecordSetupRun:output_type -> creto.v1.RecordSetupRunResponse
+	17, // 21: creto.v1.SetupService.FinalizeSetupLevel:output_type -> creto.v1.FinalizeSetupLevelResponse
+	13, // [13:22] is the sub-list for method output_type
+	4,  // [4:13] is the sub-list for method input_type
+	4,  // [4:4] is the sub-list for extension type_name
+	4,  // [4:4] is the sub-list for extension extendee
+	0,  // [0:4] is the sub-list for field type_name
 }
 
 func init() { file_creto_v1_change_proto_init() }
@@ -872,7 +1216,7 @@ func file_creto_v1_change_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_creto_v1_change_proto_rawDesc), len(file_creto_v1_change_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   12,
+			NumMessages:   18,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

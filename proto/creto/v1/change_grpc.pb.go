@@ -359,18 +359,29 @@ var LargeChangeService_ServiceDesc = grpc.ServiceDesc{
 }
 
 const (
-	SetupService_ClaimSetupRun_FullMethodName = "/creto.v1.SetupService/ClaimSetupRun"
+	SetupService_ClaimSetupRun_FullMethodName      = "/creto.v1.SetupService/ClaimSetupRun"
+	SetupService_GetSetupAccess_FullMethodName     = "/creto.v1.SetupService/GetSetupAccess"
+	SetupService_RecordSetupRun_FullMethodName     = "/creto.v1.SetupService/RecordSetupRun"
+	SetupService_FinalizeSetupLevel_FullMethodName = "/creto.v1.SetupService/FinalizeSetupLevel"
 )
 
 // SetupServiceClient is the client API for SetupService service.
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// SetupService records who runs setup.
+// SetupService records who runs setup, and serves the runs that have no recovery file.
 type SetupServiceClient interface {
 	// ClaimSetupRun makes the control record name the caller beside the authority's key, for the changes
 	// of one process. It needs a tenant admin's login.
 	ClaimSetupRun(ctx context.Context, in *ClaimSetupRunRequest, opts ...grpc.CallOption) (*ClaimSetupRunResponse, error)
+	// GetSetupAccess returns what setup needs in place of the recovery file. Like the next two methods,
+	// it needs the login of an admin of the tenant that setup has created.
+	GetSetupAccess(ctx context.Context, in *GetSetupAccessRequest, opts ...grpc.CallOption) (*GetSetupAccessResponse, error)
+	// RecordSetupRun records the start or the end of a run.
+	RecordSetupRun(ctx context.Context, in *RecordSetupRunRequest, opts ...grpc.CallOption) (*RecordSetupRunResponse, error)
+	// FinalizeSetupLevel raises the feature level to one that the admins have confirmed. Only the leader
+	// serves it.
+	FinalizeSetupLevel(ctx context.Context, in *FinalizeSetupLevelRequest, opts ...grpc.CallOption) (*FinalizeSetupLevelResponse, error)
 }
 
 type setupServiceClient struct {
@@ -391,15 +402,53 @@ func (c *setupServiceClient) ClaimSetupRun(ctx context.Context, in *ClaimSetupRu
 	return out, nil
 }
 
+func (c *setupServiceClient) GetSetupAccess(ctx context.Context, in *GetSetupAccessRequest, opts ...grpc.CallOption) (*GetSetupAccessResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(GetSetupAccessResponse)
+	err := c.cc.Invoke(ctx, SetupService_GetSetupAccess_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *setupServiceClient) RecordSetupRun(ctx context.Context, in *RecordSetupRunRequest, opts ...grpc.CallOption) (*RecordSetupRunResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(RecordSetupRunResponse)
+	err := c.cc.Invoke(ctx, SetupService_RecordSetupRun_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *setupServiceClient) FinalizeSetupLevel(ctx context.Context, in *FinalizeSetupLevelRequest, opts ...grpc.CallOption) (*FinalizeSetupLevelResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(FinalizeSetupLevelResponse)
+	err := c.cc.Invoke(ctx, SetupService_FinalizeSetupLevel_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // SetupServiceServer is the server API for SetupService service.
 // All implementations must embed UnimplementedSetupServiceServer
 // for forward compatibility.
 //
-// SetupService records who runs setup.
+// SetupService records who runs setup, and serves the runs that have no recovery file.
 type SetupServiceServer interface {
 	// ClaimSetupRun makes the control record name the caller beside the authority's key, for the changes
 	// of one process. It needs a tenant admin's login.
 	ClaimSetupRun(context.Context, *ClaimSetupRunRequest) (*ClaimSetupRunResponse, error)
+	// GetSetupAccess returns what setup needs in place of the recovery file. Like the next two methods,
+	// it needs the login of an admin of the tenant that setup has created.
+	GetSetupAccess(context.Context, *GetSetupAccessRequest) (*GetSetupAccessResponse, error)
+	// RecordSetupRun records the start or the end of a run.
+	RecordSetupRun(context.Context, *RecordSetupRunRequest) (*RecordSetupRunResponse, error)
+	// FinalizeSetupLevel raises the feature level to one that the admins have confirmed. Only the leader
+	// serves it.
+	FinalizeSetupLevel(context.Context, *FinalizeSetupLevelRequest) (*FinalizeSetupLevelResponse, error)
 	mustEmbedUnimplementedSetupServiceServer()
 }
 
@@ -412,6 +461,15 @@ type UnimplementedSetupServiceServer struct{}
 
 func (UnimplementedSetupServiceServer) ClaimSetupRun(context.Context, *ClaimSetupRunRequest) (*ClaimSetupRunResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ClaimSetupRun not implemented")
+}
+func (UnimplementedSetupServiceServer) GetSetupAccess(context.Context, *GetSetupAccessRequest) (*GetSetupAccessResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method GetSetupAccess not implemented")
+}
+func (UnimplementedSetupServiceServer) RecordSetupRun(context.Context, *RecordSetupRunRequest) (*RecordSetupRunResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method RecordSetupRun not implemented")
+}
+func (UnimplementedSetupServiceServer) FinalizeSetupLevel(context.Context, *FinalizeSetupLevelRequest) (*FinalizeSetupLevelResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method FinalizeSetupLevel not implemented")
 }
 func (UnimplementedSetupServiceServer) mustEmbedUnimplementedSetupServiceServer() {}
 func (UnimplementedSetupServiceServer) testEmbeddedByValue()                      {}
@@ -452,6 +510,60 @@ func _SetupService_ClaimSetupRun_Handler(srv interface{}, ctx context.Context, d
 	return interceptor(ctx, in, info, handler)
 }
 
+func _SetupService_GetSetupAccess_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(GetSetupAccessRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(SetupServiceServer).GetSetupAccess(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: SetupService_GetSetupAccess_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(SetupServiceServer).GetSetupAccess(ctx, req.(*GetSetupAccessRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _SetupService_RecordSetupRun_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RecordSetupRunRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(SetupServiceServer).RecordSetupRun(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: SetupService_RecordSetupRun_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(SetupServiceServer).RecordSetupRun(ctx, req.(*RecordSetupRunRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _SetupService_FinalizeSetupLevel_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(FinalizeSetupLevelRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(SetupServiceServer).FinalizeSetupLevel(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: SetupService_FinalizeSetupLevel_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(SetupServiceServer).FinalizeSetupLevel(ctx, req.(*FinalizeSetupLevelRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // SetupService_ServiceDesc is the grpc.ServiceDesc for SetupService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -462,6 +574,18 @@ var SetupService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ClaimSetupRun",
 			Handler:    _SetupService_ClaimSetupRun_Handler,
+		},
+		{
+			MethodName: "GetSetupAccess",
+			Handler:    _SetupService_GetSetupAccess_Handler,
+		},
+		{
+			MethodName: "RecordSetupRun",
+			Handler:    _SetupService_RecordSetupRun_Handler,
+		},
+		{
+			MethodName: "FinalizeSetupLevel",
+			Handler:    _SetupService_FinalizeSetupLevel_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},
