@@ -53,6 +53,12 @@ func (s backups) write(ctx context.Context, st *cretov1.RemoteBackupStatus) erro
 	}
 	reports := func(err error) bool { return strings.HasPrefix(st.GetError(), err.Error()) }
 	owed, hasFailed := s.pendingFile(), st.GetError() != "" && !reports(remote.ErrOtherWriter) && !reports(remote.ErrCold)
+	if !s.recovery.HasKeys() { // only a cluster admin can ask for a backup, and the continuous one has the changes
+		if hasFailed {
+			s.Log("warning: the last backup failed: %s", st.GetError())
+		}
+		return nil
+	}
 	if st == nil || s.changes == 0 && !hasFailed && !hosts.Exists(owed) {
 		return nil
 	}

@@ -46,7 +46,7 @@ type cluster struct {
 func (c *cluster) openRecovery() (err error) {
 	path := c.recovery.Path
 	if !hosts.Exists(path) {
-		return fmt.Errorf("%s does not exist; put your stored copy there", path)
+		return fmt.Errorf("%s does not exist; this command %w, so put your stored copy there", path, recovery.ErrNeeded)
 	}
 	if c.recovery.Passphrase, err = c.Passphrase("passphrase of "+path, false); err != nil {
 		return err
@@ -157,6 +157,9 @@ func (c *cluster) saveTrust(ctx context.Context, leader hosts.Probe) error {
 	answer, err := cretov1.NewLedgerServiceClient(client).GetTrust(ctx, &cretov1.GetTrustRequest{})
 	if err != nil {
 		return err
+	}
+	if !c.recovery.HasKeys() {
+		return durable.Replace(c.hosts.TrustFile(), []byte(answer.GetTrust()), 0o644)
 	}
 	now, err1 := verify.ParseTrust([]byte(answer.GetTrust()))
 	saved, err2 := verify.ParseTrust([]byte(c.recovery.Trust))

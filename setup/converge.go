@@ -26,6 +26,9 @@ func (s *Setup) converge(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if err := (login{s.cluster}).checkSteps(slices.Concat(members.steps, members.later)); err != nil {
+		return err
+	}
 	if err := s.prepare(ctx, leader); err != nil {
 		return err
 	}
@@ -99,7 +102,7 @@ func (s *Setup) prepare(ctx context.Context, leader hosts.Probe) error {
 	if err := (backups{s.cluster}).checkNewBucket(ctx, leader.Status.GetRemoteBackup()); err != nil {
 		return err
 	}
-	if s.Finalize && s.Package == "" {
+	if s.Finalize && s.Package == "" && s.recovery.HasKeys() { // a login's run must first find out whether it needs the file
 		if _, err := (upgrade{s.cluster}).finalize(ctx); err != nil {
 			return err
 		}
@@ -138,6 +141,9 @@ func (s *Setup) applyTenant(ctx context.Context, p *tenant.Plan) error {
 	if err := s.confirm(p.Changes...); err != nil {
 		return err
 	}
+	if !s.recovery.HasKeys() { // each change request waits for its upload
+		return p.Apply(ctx)
+	}
 	if p.RequestMade && s.File.Backups != "" { // the run that sent the request took its backup too early
 		if err := (backups{s.cluster}).owe(); err != nil {
 			return err
@@ -172,15 +178,24 @@ func (s *Setup) applyToHosts(ctx context.Context, p *plan) error {
 			return err
 		}
 	}
+	if s.Finalize && s.Package != "" && !s.recovery.HasKeys() { // the first plan did not know which level to confirm
+		if err := s.applyTenantAgain(ctx); err != nil {
+			return err
+		}
+	}
 	raised, err := (upgrade{s.cluster}).finalize(ctx)
 	if err != nil || !raised && (!p.tenant.WaitsForHosts() || s.hosts.Outdated()) {
 		return err
 	}
+	return s.applyTenantAgain(ctx) // parts of the file may have waited for the new level, or for the hosts
+}
+
+func (s *Setup) applyTenantAgain(ctx context.Context) error {
 	leader, err := s.awaitLeader(ctx)
 	if err != nil {
 		return err
 	}
-	rest, err := s.planTenant(ctx, leader) // parts of the file may have waited for the new level, or for the hosts
+	rest, err := s.planTenant(ctx, leader)
 	if err != nil {
 		return err
 	}

@@ -65,7 +65,7 @@ func (s staging) checkHostsUnused(ctx context.Context) error {
 	for _, n := range doctor.Survey(ctx, addrs, hosts.ProbeTimeout, noCredentials) {
 		if n.Certificate != nil && slices.ContainsFunc(n.Certificate.URIs, func(u *url.URL) bool { return strings.HasPrefix(u.Path, "/system/node/") }) {
 			return s.File.ErrorAt(fmt.Sprintf("hosts[%d]", slices.Index(addrs, n.Addr)),
-				"this host already runs a cluster; if setup made it, put its recovery file at %s; setup cannot take over a cluster that was deployed by hand", s.recovery.Path)
+				"this host already runs a cluster; if setup made it, log in as its admin or put its recovery file at %s; setup cannot take over a cluster that was deployed by hand", s.recovery.Path)
 		}
 	}
 	return nil

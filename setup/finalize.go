@@ -59,6 +59,9 @@ func (s upgrade) finalize(ctx context.Context) (bool, error) {
 		}
 		return false, nil
 	}
+	if unconfirmed, err := login(s).levelToConfirm(ctx); unconfirmed != 0 || err != nil { // the tenant's plan asks for that
+		return false, err
+	}
 	s.Log("Every host supports feature level %d, and the cluster is at level %d. Finalizing turns on the new features.", target, active)
 	s.Log("It cannot be undone: the previous version can then no longer run a node, or restore a later backup.")
 	if active < level.AmountUnits && target >= level.AmountUnits {
@@ -68,7 +71,7 @@ func (s upgrade) finalize(ctx context.Context) (bool, error) {
 		if err := s.confirmLevel(target); err != nil {
 			return false, err
 		}
-	} else if s.Package == "" || !s.Offer("Finalize the upgrade now?") {
+	} else if s.Package == "" || !s.recovery.HasKeys() || !s.Offer("Finalize the upgrade now?") {
 		s.Print("The upgrade is not finalized. When you no longer need to roll back, run `creto setup %s --finalize`.", s.Quote(s.File.Path))
 		return false, nil
 	}
@@ -116,6 +119,9 @@ func (s upgrade) confirmLevel(target uint32) error {
 
 func (s upgrade) raiseLevel(ctx context.Context, target uint32) error {
 	err := s.atLeader(ctx, "a leader", func(l *leaderConn) error {
+		if !s.recovery.HasKeys() {
+			return login(s).raiseLevel(ctx, l, target)
+		}
 		_, err := finalize.Raise(ctx, l.client, l.admin, l.Status.GetActiveLevel(), target)
 		return err
 	})

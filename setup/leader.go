@@ -14,11 +14,11 @@ import (
 	"github.com/creto-systems/creto/setup/hosts"
 )
 
-// leaderConn is a connection to the leader as the first admin.
+// leaderConn is a connection to the leader as the first admin, or with the operator's login.
 type leaderConn struct {
 	hosts.Probe
 	client *creto.Client
-	admin  *creto.Agent
+	admin  *creto.Agent // nil without the recovery file
 }
 
 // atLeader calls do with the current leader, and repeats that while the cluster is unavailable.
@@ -33,6 +33,9 @@ func (c *cluster) atLeader(ctx context.Context, what string, do func(*leaderConn
 			return err
 		}
 		defer client.Close()
+		if !c.recovery.HasKeys() {
+			return do(&leaderConn{Probe: leader, client: client})
+		}
 		admin, err := creto.Connect(ctx, creto.AgentConfig{Client: client, Signer: c.recovery.AdminKey, ID: c.recovery.Admins[0].ID})
 		if err != nil {
 			return err

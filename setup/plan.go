@@ -2,10 +2,12 @@ package setup
 
 import (
 	"context"
+	"errors"
 	"slices"
 
 	"github.com/creto-systems/creto/setup/consent"
 	"github.com/creto-systems/creto/setup/hosts"
+	"github.com/creto-systems/creto/setup/recovery"
 	"github.com/creto-systems/creto/setup/tenant"
 )
 
@@ -36,6 +38,9 @@ func (s *Setup) newPlan(ctx context.Context, leader hosts.Probe, members *member
 	s.loadFingerprints() // the tenant's plan can take over another workstation's state
 	if p.sandboxes, p.hostsErr = planSandboxHosts(ctx, s.cluster, p.tenant.Restore); p.hostsErr == nil {
 		p.hosts, p.hostsErr = s.planHosts(ctx, p)
+	} else if errors.Is(p.hostsErr, recovery.ErrNeeded) {
+		p.tenant.Close(ctx)
+		return nil, p.hostsErr
 	}
 	return p, nil
 }
@@ -53,6 +58,10 @@ func (s *Setup) planTenant(ctx context.Context, leader hosts.Probe) (*tenant.Pla
 			s.tenantFindings = append(s.tenantFindings, f)
 			once(s.Print, line)
 		}
+	}
+	level, err := login{s.cluster}.levelToConfirm(ctx)
+	if err != nil {
+		return nil, err
 	}
 	invite := s.Invite
 	s.Invite = "" // a run's second plan must not end the first one's invitation
@@ -72,7 +81,7 @@ func (s *Setup) planTenant(ctx context.Context, leader hosts.Probe) (*tenant.Pla
 		Invite:     invite,
 		ClusterDir: s.dir,
 
-		HostsOutdated: s.hosts.Outdated(),
+		Hosts: tenant.Hosts{HostsOutdated: s.hosts.Outdated(), LevelToConfirm: level},
 	})
 }
 

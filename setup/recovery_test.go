@@ -70,6 +70,7 @@ func TestReplaceWipedHost(t *testing.T) {
 
 	// Another description cannot take the hosts.
 	s.must(os.RemoveAll(s.path("creto.recovery")))
+	s.must(os.RemoveAll(s.path("creto.state")))
 	s.must(os.Rename(s.path("cluster"), s.path("running")))
 	s.run(`error: .*hosts\[\d\].*already runs a cluster`)
 }

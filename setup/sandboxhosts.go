@@ -23,6 +23,8 @@ import (
 
 // A sandbox host has no state to keep and opens no port. So each change gives it a whole new
 // directory with a new identity, and a report from that identity shows that the host has the change.
+// Only a cluster admin can make an identity, so a run without the recovery file replaces the settings
+// over ssh, and the host keeps its own.
 
 // installSandboxNode unpacks a directory from standard input where the packages' unit expects it.
 const installSandboxNode = `sudo sh -ec "systemctl stop creto-sandbox-node; mkdir -p /etc/creto /var/lib/creto-sandbox; ` +
@@ -37,6 +39,7 @@ type sandboxHosts struct {
 	files    hosts.Settings
 	revision string
 	running  map[nhi.ID]bool // has every sandbox node that is not revoked
+	migrated bool            // a revision in nodes has the current key, and that in creto.state has not
 }
 
 func (h *sandboxHosts) sandboxDir(host string) string { return filepath.Join(h.dir, "sandbox", host) }
@@ -54,6 +57,9 @@ func planSandboxHosts(ctx context.Context, c *cluster, restore string) (*sandbox
 	}
 	if err := h.read(ctx, restore); err != nil {
 		return nil, fmt.Errorf("read the sandbox hosts: %w", err)
+	}
+	if !c.recovery.HasKeys() {
+		return h, h.planUpdates()
 	}
 	for _, n := range h.nodes {
 		running, registered := h.running[n.ID]
@@ -74,8 +80,45 @@ func planSandboxHosts(ctx context.Context, c *cluster, restore string) (*sandbox
 	return h, nil
 }
 
+// planUpdates is the plan of a run without the recovery file.
+func (h *sandboxHosts) planUpdates() error {
+	newest := map[string]int{} // in h.nodes
+	for i, n := range h.nodes {
+		if _, registered := h.running[n.ID]; !registered {
+			continue
+		}
+		if _, twice := newest[n.Host]; twice || !slices.Contains(h.File.Sandboxes.Hosts, n.Host) {
+			return h.needsFile("revoking a sandbox node of " + n.Host)
+		}
+		newest[n.Host] = i
+	}
+	for _, host := range h.File.Sandboxes.Hosts {
+		switch i, exists := newest[host]; {
+		case !exists:
+			return h.needsFile("the new sandbox host " + host)
+		case h.nodes[i].Revision == h.revision:
+		case !h.SSH:
+			return h.needsFile("without --ssh, updating the sandbox host " + host)
+		default:
+			h.steps.add(consent.ID{Verb: consent.UpdateSettings, Object: host, Effect: consent.Restart}, func(ctx context.Context) error {
+				if err := h.hosts.UpdateSandboxHost(ctx, host, h.files); err != nil {
+					return err
+				}
+				h.nodes[i].Revision = h.revision
+				return h.saveNodes()
+			}, "update the settings on the sandbox host %s, which ends its sandboxes", host)
+		}
+	}
+	return nil
+}
+
 // apply takes the steps, and returns the hosts that do not run with the file's settings.
 func (h *sandboxHosts) apply(ctx context.Context) ([]finding, error) {
+	if h.migrated {
+		if err := h.saveNodes(); err != nil {
+			return nil, err
+		}
+	}
 	if err := h.take(ctx, h.steps); err != nil {
 		return nil, err
 	}
@@ -89,7 +132,12 @@ func (h *sandboxHosts) read(ctx context.Context, restore string) (err error) {
 	if h.files, err = hosts.SandboxSettings(h.File, h.recovery.Tenant); err != nil {
 		return err
 	}
-	h.revision = h.recovery.Digest(fmt.Sprintf("creto/setup/sandbox/v1 %q %q", restore, h.files)) // a restore replaces the CA
+	text := fmt.Sprintf("creto/setup/sandbox/v1 %q %q", restore, h.files) // a restore replaces the CA
+	h.revision = h.recovery.Digest(text)
+	for i, n := range h.nodes {
+		h.nodes[i].Revision = h.recovery.Migrate(n.Revision, text)
+		h.migrated = h.migrated || h.nodes[i].Revision != n.Revision
+	}
 
 	// A server that has just started has no reports yet.
 	for start := time.Now(); ; {

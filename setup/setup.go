@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/creto-systems/creto/billing/pricebook/litellm"
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi"
 	creto "github.com/creto-systems/creto/sdk/go"
 	"github.com/creto-systems/creto/setup/hosts"
@@ -45,6 +46,8 @@ type Config struct {
 	TrustNames        bool
 	Emergency, Invite string
 	Login             func(ctx context.Context, tenant nhi.ID) (string, error)
+	// LoginTenant returns the tenant of the user's login as an admin at a URL, or zero. It can be nil.
+	LoginTenant func(url string) nhi.ID
 	// NewPassphrase asks for the passphrase that a rotation sets.
 	NewPassphrase func(what string) (string, error)
 	// Offer asks about an optional step. It returns false if nobody can answer.
@@ -103,14 +106,25 @@ func (s *Setup) withHosts(ctx context.Context, step func(context.Context) error)
 	return errors.Join(err, s.hosts.Driver.Close())
 }
 
-func (s *Setup) run(ctx context.Context) error {
+func (s *Setup) run(ctx context.Context) (err error) {
 	laterRun := hosts.Exists(s.recovery.Path)
+	if !laterRun {
+		if laterRun, err = (login{s.cluster}).open(ctx); err != nil {
+			return err
+		}
+	}
 	notes, err := spec.Check(ctx, s.File, s.prices, laterRun)
 	for _, note := range notes {
 		s.Log("note: %s", note)
 	}
 	if err != nil {
 		return err
+	}
+	if !s.recovery.HasKeys() {
+		if err := errors.Join(s.File.UnknownProviders()...); err != nil {
+			return err
+		}
+		return login{s.cluster}.explainExpiry(ctx, s.start(ctx, false))
 	}
 	if laterRun || s.Rotate || s.Finalize {
 		err = s.openRecovery()
@@ -164,7 +178,12 @@ func (s *Setup) start(ctx context.Context, isNew bool) error {
 	}
 	s.noteBackupsRemoval()
 	s.warnOfMailRemoval()
+	active, _ := featureLevels(s.hosts.Probes)
+	neededFile := s.recovery.HasKeys() && (tenant.StoredSummary(s.File) == nil || active < level.LoginSetup)
 	err := s.withTurn(ctx, s.converge)
+	if err == nil && neededFile {
+		login{s.cluster}.announce()
+	}
 	// A run that ends early, as when nobody confirms, has no report that would name these hosts.
 	if drained := s.hosts.Drained(); len(drained) > 0 && err != nil && !errors.Is(err, hosts.ErrDown) && ctx.Err() == nil {
 		return fmt.Errorf("%w; %w: %s is drained", err, hosts.ErrDown, strings.Join(drained, ", "))
@@ -197,6 +216,10 @@ func (s *Setup) reach(ctx context.Context) error {
 	}
 	if _, runs := s.hosts.FindLeader(ctx, s.hosts.Probes); runs { // every host is new
 		return nil
+	}
+	if !s.recovery.HasKeys() {
+		s.hosts.ExplainSilence()
+		return fmt.Errorf("%w; %s answers, so open port 7401 of the hosts to this machine", hosts.ErrNotRunning, s.File.URL)
 	}
 	if err := cmp.Or(s.hosts.CheckMoved(), s.hosts.CheckUnlistedDirs()); err != nil {
 		return err

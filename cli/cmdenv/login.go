@@ -151,6 +151,19 @@ func (s *Settings) AdminToken(ctx context.Context, getenv func(string) string, t
 	return store.Source(r).Token(ctx)
 }
 
+// AdminTenant returns the tenant of the user's login as an admin at a URL, or zero if they have none.
+func (s *Settings) AdminTenant(getenv func(string) string, url string) (tenant nhi.ID) {
+	store, err := s.LoginStore(getenv)
+	if err != nil {
+		return tenant
+	}
+	r, err := store.ForRole().Load()
+	if err == nil && strings.EqualFold(strings.TrimRight(r.Server.URL, "/"), url) && slices.Contains(r.Grant.Roles, roles.TenantAdmin.String()) {
+		tenant, _ = nhi.ParseID(r.Grant.Details.Tenant) // zero in a damaged file
+	}
+	return tenant
+}
+
 const asAgent = "creto.as_agent"
 
 // AsAgent marks a command that acts as the person's agent, so that it never gets a role token.

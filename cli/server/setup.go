@@ -53,7 +53,10 @@ With --ssh, setup changes the hosts with your ssh and their sudo. It takes one n
 it or drains and restarts it, and restores its settings if it fails. Without the flag, it prints the
 commands, and you run setup again after them.
 
-After "creto login URL --role tenant-admin", the control record names you for setup's changes.
+Later runs need only "creto login URL --role tenant-admin" and your passkey, so keep the recovery file
+in a safe. Setup uses it if it is beside FILE. It asks for the file before it changes anything, and
+only for new or replaced hosts, restores, rotations and emergencies.
+
 With "two_admins: true", setup needs that login for protected changes, and sends them as one change
 request that two admins confirm. --emergency signs them with the authority's key instead, which the
 control record lists as an exception.
@@ -168,6 +171,7 @@ func connectSetup(ctx context.Context, env *cmdenv.Env, cfg *setup.Config, yes b
 	cfg.Login = func(ctx context.Context, tenant nhi.ID) (string, error) {
 		return env.Settings.AdminToken(ctx, env.Getenv, tenant)
 	}
+	cfg.LoginTenant = func(url string) nhi.ID { return env.Settings.AdminTenant(env.Getenv, url) }
 	if env.Settings.SavesHeads() {
 		cfg.CompareHead = func(ctx context.Context, c *creto.Client) error {
 			restored, err := env.Settings.CompareHeadAsOperator(ctx, c)

@@ -43,7 +43,7 @@ func (s *Set) TrustFile() string { return filepath.Join(s.Dir, "trust.txt") }
 // Unstarted returns the hosts whose first nodes are still here. Once the cluster has run, an empty host
 // has lost its node. That node has voted, so it must never start again from its first directory.
 func (s *Set) Unstarted() []int {
-	if Exists(s.TrustFile()) {
+	if Exists(s.TrustFile()) || !s.Recovery.HasKeys() { // a login proves that it has run
 		return nil
 	}
 	return s.File.HostsWhere(s.HasDir)

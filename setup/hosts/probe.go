@@ -70,9 +70,9 @@ func (p Probe) HasOtherCA() bool {
 	return !p.Answered() && strings.Contains(p.err.Error(), "signed by unknown authority") // gRPC keeps only the text
 }
 
-// ClientOptions returns the options that reach a node as the first admin.
+// ClientOptions returns the options that reach a node as the first admin, or with the operator's login.
 func (s *Set) ClientOptions(addr string) creto.Options {
-	return creto.Options{Addrs: []string{s.Driver.Address(addr)}, Source: s.Recovery.Source, CAPEM: s.Recovery.TrustedCAs()}
+	return creto.Options{Addrs: []string{s.Driver.Address(addr)}, Source: s.Recovery.Source, Token: s.Recovery.Token, CAPEM: s.Recovery.TrustedCAs()}
 }
 
 // Observe asks every host for its status, and updates Probes.

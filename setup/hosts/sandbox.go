@@ -1,6 +1,9 @@
 package hosts
 
 import (
+	"archive/tar"
+	"bytes"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -31,4 +34,33 @@ func SandboxSettings(f *spec.File, tenant nhi.ID) (Settings, error) {
 	book, err := json.Marshal(servers)
 	files["sandbox.yaml"], files[datadir.BookFile] = config, book
 	return files, errors.Join(append(errs, configErr, err)...)
+}
+
+// UpdateSandboxHost replaces the settings of a sandbox host, and restarts its node. The host keeps its
+// identity. It needs Config.SSH.
+func (s *Set) UpdateSandboxHost(ctx context.Context, host string, files Settings) error {
+	d, ok := s.Driver.(*sshDriver)
+	if !ok {
+		return errors.New("this needs --ssh")
+	}
+	var archive bytes.Buffer
+	w := tar.NewWriter(&archive)
+	for name, data := range files {
+		if err := w.WriteHeader(&tar.Header{Name: name, Mode: 0o600, Size: int64(len(data))}); err != nil {
+			return err
+		}
+		if _, err := w.Write(data); err != nil {
+			return err
+		}
+	}
+	if err := w.Close(); err != nil {
+		return err
+	}
+	const dir, unit = hostDir + "-sandbox", "creto-sandbox-node"
+	_, err := d.sshTo(ctx, host, d.asRoot(
+		`test -e `+dir+`/sandbox.yaml || fail "it has no sandbox node; run setup with the recovery file and --replace HOST"`,
+		"systemctl stop "+unit, "cd "+dir, "umask 077", "rm -rf "+SandboxFilesDir, "tar -xmo", "systemctl start "+unit,
+		"sleep 3", // a node that refuses its settings has exited by then
+		`systemctl is-active --quiet `+unit+` || fail "its node did not start; see journalctl -u `+unit+`"`), &archive)
+	return err
 }

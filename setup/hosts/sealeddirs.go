@@ -23,7 +23,11 @@ const (
 )
 
 // keyDirs returns the paths of the nodes' directories that hold keys, each with a suffix.
+// A run without the recovery file has no passphrase, so it gets none.
 func (s *Set) keyDirs(suffix string) (paths []string) {
+	if !s.Recovery.HasKeys() {
+		return nil
+	}
 	for _, sub := range []string{datadir.KeysDir, datadir.CADir, datadir.SVIDDir} {
 		names, _ := fs.Glob(os.DirFS(s.Dir), "node*/"+sub+suffix) // the pattern is valid
 		for _, name := range names {

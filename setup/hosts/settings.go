@@ -12,7 +12,6 @@ import (
 	"strconv"
 
 	"github.com/creto-systems/creto/access/openid"
-	"github.com/creto-systems/creto/gateway"
 	"github.com/creto-systems/creto/internal/boundedfile"
 	"github.com/creto-systems/creto/nhi/keyfile"
 	"github.com/creto-systems/creto/server/datadir"
@@ -30,11 +29,12 @@ func (s *Set) settings(i int) (Settings, error) {
 	return files, err
 }
 
-// updateFiles returns the settings of host i with the gateway's key.
+// updateFiles returns the settings of host i with the gateway's key. Without the recovery file, the host
+// keeps its own.
 func (s *Set) updateFiles(i int) (Settings, error) {
 	files, err := s.settings(i)
-	if err != nil {
-		return nil, err
+	if err != nil || !s.Recovery.HasKeys() {
+		return files, err
 	}
 	files[datadir.GatewayKeyFile], err = keyfile.EncodePlain(s.Recovery.Gateway)
 	return files, err
@@ -71,8 +71,9 @@ func nodeSettings(f *spec.File, r *recovery.Data, i int, list []byte) (_ Setting
 		return name
 	}
 	cfg := nodeConfig(f, r, i, include)
-	if len(r.Retired) > 0 {
-		errs = append(errs, s.addRotatedKeys(f, r, &cfg))
+	sums := map[string]string{} // by file, including those that a host keeps
+	if r.Rotations() > 0 {
+		errs = append(errs, s.addRotatedKeys(f, r, &cfg, sums))
 	}
 	gateway, err := f.GatewayConfig(list != nil, include)
 	s[datadir.GatewayConfigFile] = gateway
@@ -96,9 +97,12 @@ func nodeSettings(f *spec.File, r *recovery.Data, i int, list []byte) (_ Setting
 
 	// A node reports the hash of node.yaml, so node.yaml has that of the other files. A list from
 	// a URL changes daily, which is no reason to restart the nodes.
+	for name, data := range s {
+		sums[name] = fmt.Sprintf("%x", sha256.Sum256(data))
+	}
 	sum := sha256.New()
-	for _, name := range slices.Sorted(maps.Keys(s)) {
-		fmt.Fprintf(sum, "%s %x\n", name, sha256.Sum256(s[name]))
+	for _, name := range slices.Sorted(maps.Keys(sums)) {
+		fmt.Fprintf(sum, "%s %s\n", name, sums[name])
 	}
 	if list != nil {
 		if s[spec.LimitsFile] = list; !f.PricesURL() {
@@ -109,24 +113,28 @@ func nodeSettings(f *spec.File, r *recovery.Data, i int, list []byte) (_ Setting
 	return s, sources, nil
 }
 
-// addRotatedKeys adds the keys that a node has had since its first start, until a rotation.
-func (s Settings) addRotatedKeys(f *spec.File, r *recovery.Data, cfg *datadir.Config) error {
+// addRotatedKeys adds the keys that a node has had since its first start, until a rotation. Without the
+// recovery file, it adds only their hashes to sums, and the host keeps the keys.
+func (s Settings) addRotatedKeys(f *spec.File, r *recovery.Data, cfg *datadir.Config, sums map[string]string) error {
+	keys, err1 := r.RotatedKeys()
+	keySums, err2 := r.RotatedKeySums()
+	maps.Copy(s, keys)
+	maps.Copy(sums, keySums)
+	s[nodeupdate.RotationsFile] = []byte(strconv.Itoa(r.Rotations()))
+
 	var retired [][]byte
 	if r.Rotation != nil {
 		retired = r.Rotation.KEKs
 	}
-	if f.OwnsKEK() {
-		cfg.KEKs = s.AddKEKs(r.KEK, retired)
-	} else if len(retired) > 0 {
+	switch {
+	case !f.OwnsKEK() && len(retired) > 0:
 		return f.ErrorAt("node.keks", "finish the rotation before you add this")
+	case !f.OwnsKEK():
+		delete(s, datadir.KEKFile)
+		delete(sums, datadir.KEKFile)
+	case len(retired) > 0:
+		cfg.KEKs = s.AddKEKs(r.KEK, retired)
 	}
-	s[nodeupdate.RotationsFile] = []byte(strconv.Itoa(len(r.Retired)))
-
-	// IDs of stored responses stay sealed with the first key, so that conversations continue.
-	keys := r.KeysOf(r.Gateway)
-	idKey, err1 := gateway.DeriveIDKey(keys[len(keys)-1].Seed)
-	key, err2 := keyfile.EncodePlain(r.Gateway)
-	s[datadir.GatewayKeyFile], s[datadir.GatewayKeyFile+gateway.IDKeySuffix] = key, idKey
 	return errors.Join(err1, err2)
 }
 

@@ -77,7 +77,10 @@ func (d *sshDriver) Close() error {
 //
 // Commands contain no text from the description, and Load accepts only addresses and DNS names as hosts.
 func (d *sshDriver) ssh(ctx context.Context, i int, command string, input io.Reader) (string, error) {
-	host := spec.HostOf(d.File.Nodes()[i])
+	return d.sshTo(ctx, spec.HostOf(d.File.Nodes()[i]), command, input)
+}
+
+func (d *sshDriver) sshTo(ctx context.Context, host, command string, input io.Reader) (string, error) {
 	cmd := exec.CommandContext(ctx, "ssh", "-T", "-o", "ConnectTimeout=15", "-o", "ServerAliveInterval=15", "--", host, command)
 	var out bytes.Buffer
 	progress, stderr := io.Pipe()

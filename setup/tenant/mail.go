@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/keyfile"
 	"github.com/creto-systems/creto/notify/channel"
 	"github.com/creto-systems/creto/oversight/approvers"
 	"github.com/creto-systems/creto/setup/spec"
@@ -55,13 +56,12 @@ func (t *mailPlanner) planMail(ctx context.Context) ([]*planItem, error) {
 		return nil, t.File.ErrorAt("mail", "%v", err)
 	}
 	// The cluster never returns the password. The key keeps readers of the state file from guessing it.
-	// Unchanged settings keep their digest from before a rotation.
-	for n, key := range t.Recovery.KeysOf(t.Recovery.Authority) {
-		mac := hmac.New(sha256.New, key.Seed)
-		fmt.Fprintf(mac, "creto/setup/mail/v1 %q", []string{config.Settings.SMTP, config.Settings.From, config.Settings.Username, config.Secrets.Password + config.Secrets.ClientSecret})
-		if digest := fmt.Sprintf("%.8x", mac.Sum(nil)); n == 0 || digest == last.File {
-			item.file = digest
-		}
+	text := fmt.Sprintf("creto/setup/mail/v1 %q", []string{config.Settings.SMTP, config.Settings.From, config.Settings.Username, config.Secrets.Password + config.Secrets.ClientSecret})
+	item.file = t.Recovery.Digest(text)
+	if t.isDigestOfAuthority(last.File, text) {
+		last.File = item.file
+		t.state.Applied[item.name] = last
+		t.unsaved = true
 	}
 	if i < 0 || channels[i].Settings == nil || !channels[i].Settings.Equal(config.Settings) || known && last.File != item.file || t.restored {
 		item.add(func(ctx context.Context) error {
@@ -70,6 +70,15 @@ func (t *mailPlanner) planMail(ctx context.Context) ([]*planItem, error) {
 		}, "send mail from %s through %s", config.Settings.From, config.Settings.SMTP)
 	}
 	return []*planItem{item}, item.refresh(ctx)
+}
+
+// isDigestOfAuthority reports whether a digest is the one that release 0.8 or earlier stored for a text.
+func (t *mailPlanner) isDigestOfAuthority(digest, text string) bool {
+	return t.Recovery.HasKeys() && slices.ContainsFunc(t.Recovery.KeysOf(t.Recovery.Authority), func(key keyfile.Key) bool {
+		mac := hmac.New(sha256.New, key.Seed)
+		mac.Write([]byte(text))
+		return digest == fmt.Sprintf("%.8x", mac.Sum(nil))
+	})
 }
 
 // reportAdminsWithoutMail names the admins whom setup invited and no mail can reach.

@@ -23,7 +23,7 @@ func (t *session) noteInstance(payload []byte, _ *creto.Result) {
 // nameOperator makes the control record name the operator for the plan's changes, if they have an
 // admin's login. Setup does not need that login, so a failure is only a warning.
 func (t *session) nameOperator(ctx context.Context) {
-	if t.Login == nil {
+	if t.Login == nil || !t.Recovery.HasKeys() {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, claimLimit)

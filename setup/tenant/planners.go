@@ -73,6 +73,7 @@ func (p *planners) plan(ctx context.Context) (items []*planItem, _ error) {
 		p.admins.planAdmins,
 		p.workloads.planWorkloads,
 		p.requests.planRequests,
+		p.settings.planFeatureLevel,
 		p.people.planPeople, // after the others, which look people up
 		p.twoAdmins.planTwoAdmins,
 	} {

@@ -141,7 +141,9 @@ func (t *pricePlanner) publishPrices(ctx context.Context, item *planItem, book *
 	if err != nil {
 		return err
 	}
-	if _, err = invoicing.SignBook(ctx, t.authority, kind.BookPropose, body); err == nil {
+	// The ledger refuses a text that it has, which would end a change request.
+	known, _ := cretov1.NewBillingServiceClient(t.conn).GetBook(ctx, &cretov1.GetBookRequest{Tenant: t.id[:], Sha256: body.SHA256[:]})
+	if _, err = invoicing.SignBook(ctx, t.authority, kind.BookPropose, body); err == nil && !known.GetBook().GetStored() {
 		err = invoicing.StoreBook(ctx, t.authority, book)
 	}
 	if err == nil && mark != nil {

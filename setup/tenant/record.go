@@ -15,6 +15,7 @@ import (
 	"github.com/creto-systems/creto/evidence/modelcall"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
+	"github.com/creto-systems/creto/setup/recovery"
 	"github.com/creto-systems/creto/setup/spec"
 )
 
@@ -27,6 +28,8 @@ type record struct {
 	Restore     string           `json:"restore"`     // see lastRestore
 	Inputs      map[string]input `json:"inputs"`      // see spec.File.Inputs
 	State       *State           `json:"state"`
+	// Cluster is nil in the records of release 0.8 and earlier, whose digests have another key.
+	Cluster *recovery.Summary `json:"cluster,omitempty"`
 
 	// These are from the event.
 	time    int64
@@ -96,6 +99,22 @@ func (r *record) setTime(ns int64) {
 			in.Changed = ns
 			r.Inputs[name] = in
 		}
+	}
+}
+
+// migrate gives the current key to each digest that is of a workstation's own texts. The others differ
+// from its digests under either key.
+func (r *record) migrate(keys *recovery.Data, texts map[string]string) {
+	for name, text := range texts {
+		in, ok := r.Inputs[name]
+		if !ok {
+			continue
+		}
+		in.Digest = keys.Migrate(in.Digest, text)
+		for i, earlier := range in.Earlier {
+			in.Earlier[i] = keys.Migrate(earlier, text)
+		}
+		r.Inputs[name] = in
 	}
 }
 

@@ -99,7 +99,7 @@ func (r *requester) prepare(ctx context.Context, confirmers int) {
 }
 
 func (r *requester) logIn(ctx context.Context) error {
-	if r.Login == nil {
+	if r.Login == nil || r.login != nil {
 		return nil
 	}
 	call, cancel := context.WithTimeout(ctx, claimLimit)

@@ -20,7 +20,8 @@ import (
 
 const sessionTokenLife = time.Hour
 
-// session is the connection to the tenant. It reads with a token, and signs as the authority.
+// session is the connection to the tenant. It reads with a token, and signs as the authority. Without the
+// recovery file, it reads with the operator's login, and only drafts events.
 type session struct {
 	*Config
 	id        nhi.ID
@@ -121,6 +122,9 @@ func (t *session) create(ctx context.Context, client *creto.Client) error {
 
 // connect registers the authority if necessary, and dials with a token that exists only in memory.
 func (t *session) connect(ctx context.Context, admin *creto.Client) (err error) {
+	if !t.Recovery.HasKeys() {
+		return t.connectWithLogin(ctx, admin)
+	}
 	file := t.Recovery.Authority
 	key, err := file.Private()
 	if err != nil {
@@ -163,6 +167,9 @@ func (t *session) dial(ctx context.Context, token string) (*creto.Client, error)
 func (t *session) disconnect(ctx context.Context) {
 	t.conn.Close()
 	t.conn = nil
+	if !t.Recovery.HasKeys() {
+		return
+	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
 	defer cancel()
 	_ = t.submit(ctx, ledger.KindReadTokenRemove, &ledger.ReadTokenBody{Token: t.token})

@@ -18,6 +18,7 @@ import (
 	"github.com/creto-systems/creto/ledger/adminkinds"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/setup/hosts"
+	"github.com/creto-systems/creto/setup/recovery"
 	"github.com/creto-systems/creto/setup/spec"
 )
 
@@ -42,6 +43,8 @@ type State struct {
 
 	Sandboxes    []SandboxNode      `json:"sandbox_nodes,omitempty"` // oldest first
 	NodeSettings hosts.Fingerprints `json:"node_settings,omitempty"`
+	// Cluster lets setup run without the recovery file, also after the ledger's record was erased.
+	Cluster *recovery.Summary `json:"cluster,omitempty"`
 
 	path   string
 	loaded []byte // the file's content then
@@ -183,8 +186,9 @@ func (s *State) checkUnchanged() error {
 
 // adopt replaces the state with that of a later run on another workstation.
 func (s *State) adopt(later *State, revision int64) (err error) {
-	path := s.path
+	path, cluster := s.path, s.Cluster
 	*s = *later
+	s.Cluster = cluster // a record has it beside its state
 	s.path, s.Revision, s.Applied = path, revision, maps.Clone(later.Applied)
 	if err := s.Write(); err != nil {
 		return err

@@ -40,7 +40,7 @@ func (t *teamFinder) applyRequestedNames() {
 func (t *teamPlanner) recordName(id nhi.ID, rename *planItem) []*planItem {
 	account := t.teams.byID[id]
 	item := &planItem{name: teamNameItem + id.String(), file: account.name, cluster: account.name, after: rename.name}
-	if t.gate.twoAdmins && t.Emergency == "" {
+	if t.requestsChanges() {
 		item.cluster = account.signedName
 	} else if _, known := t.state.Applied[item.name]; !known {
 		return nil

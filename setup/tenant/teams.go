@@ -96,8 +96,8 @@ func (t *teamPlanner) planAccounts(ctx context.Context) (items []*planItem, _ er
 			}
 		}
 		switch account := t.teams.byID[id]; {
-		case account == nil && t.gate.twoAdmins && t.Emergency == "" && t.teams.isRenaming(file.Name):
-			return nil, t.File.ErrorAt(fmt.Sprintf("teams[%d].name", i), "another team has this name until two admins have confirmed its rename; add the new team after that")
+		case account == nil && t.requestsChanges() && t.teams.isRenaming(file.Name):
+			return nil, t.File.ErrorAt(fmt.Sprintf("teams[%d].name", i), "another team has this name until its rename is confirmed; add the new team after that")
 		case account == nil:
 			item.exempt = adminkinds.Always
 			item.add(checked(func(ctx context.Context) error {

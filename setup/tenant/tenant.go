@@ -37,7 +37,7 @@ type Config struct {
 	File     *spec.File
 	Recovery *recovery.Data
 	Prices   []byte        // the content of File.Prices
-	Cluster  creto.Options // with a cluster admin's certificate
+	Cluster  creto.Options // with a cluster admin's certificate, or the login's token if Recovery has no keys
 	Turn     *Turn         // the same for all plans of a run
 
 	// Print receives one line for the operator, such as an invitation link.
@@ -57,8 +57,15 @@ type Config struct {
 	Invite string
 	// ClusterDir has the files that a restore has written.
 	ClusterDir string
+	Hosts
+}
+
+// Hosts says what the hosts mean for the tenant's plan.
+type Hosts struct {
 	// HostsOutdated means that a host runs with other settings than the file's.
 	HostsOutdated bool
+	// LevelToConfirm, unless it is 0, is a feature level that a run without the recovery file is to finalize.
+	LevelToConfirm uint32
 }
 
 func (c *Config) printf(format string, args ...any) { c.Print(fmt.Sprintf(format, args...)) }
@@ -133,6 +140,9 @@ func (p *Plan) read(ctx context.Context, restore string) error {
 	if p.isNew = creto.NotFound(err); err != nil && !p.isNew {
 		return fmt.Errorf("set up tenant %s: %w", t.id, err)
 	}
+	if err := checkSummary(t.Config, restore); err != nil {
+		return err
+	}
 	p.Restore = restore
 	p.requester.restore = restore
 	if !p.isNew {
@@ -204,6 +214,11 @@ func (p *Plan) planItems(ctx context.Context) (changes []string, err error) {
 		return nil, err
 	}
 	p.schedule = newSchedule(items, p.session.gate.twoAdmins, p.session.Emergency != "")
+	if !p.session.Recovery.HasKeys() {
+		if p.schedule, err = (loginRun{p.requester}).schedule(ctx, items); err != nil {
+			return nil, err
+		}
+	}
 	changes = p.schedule.directTexts()
 	if len(p.schedule.requests) == 0 {
 		return changes, nil
@@ -267,7 +282,7 @@ func (p *Plan) Apply(ctx context.Context) error {
 	return nil
 }
 
-// applyDirect applies the items that the authority's key signs.
+// applyDirect applies the items that need no second admin.
 func (p *Plan) applyDirect(ctx context.Context) error {
 	t := p.session
 	twoAdmins, err := readTwoAdmins(ctx, t.conn, t.id)
@@ -276,6 +291,9 @@ func (p *Plan) applyDirect(ctx context.Context) error {
 	}
 	if twoAdmins != t.gate.twoAdmins {
 		return errors.New("the rule of two admins was turned on or off since this plan was made; run setup again")
+	}
+	if !t.Recovery.HasKeys() {
+		return loginRun{p.requester}.apply(ctx, p.schedule.direct, p.schedule.alone)
 	}
 	if p.schedule.exception {
 		if err := declareEmergency(ctx, t.authority, t.Emergency); err != nil {

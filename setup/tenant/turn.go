@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/user"
 	"path/filepath"
+	"reflect"
 	"strings"
 	"time"
 
@@ -32,7 +33,7 @@ type Turn struct {
 	Recovery *recovery.Data
 	// Overwrite accepts files that are behind or conflict with the console. Unlock ignores a run that has not ended.
 	Overwrite, Unlock bool
-	// Connect calls do with a cluster admin's connection.
+	// Connect calls do with a cluster admin's connection, or else the login's.
 	Connect func(ctx context.Context, do func(*creto.Client) error) error
 
 	workstation string
@@ -60,12 +61,14 @@ func (u *Turn) check(ctx context.Context, t *session, state *State, restore stri
 	if u.digests != nil {
 		return nil
 	}
-	digests, err := u.File.Inputs()
+	texts, err := u.File.Inputs()
 	if err != nil {
 		return err
 	}
-	for name, text := range digests {
-		digests[name] = u.Recovery.Digest("creto/setup/input/v1 " + text)
+	digests := map[string]string{}
+	for name, text := range texts {
+		texts[name] = "creto/setup/input/v1 " + text
+		digests[name] = u.Recovery.Digest(texts[name])
 	}
 	u.workstation, u.restore = describeWorkstation(u.File.Path), restore
 	u.ledgerID, u.seen = nhi.Digest(t.info.GetLedgerId()), t.info.GetRead().GetTreeSize()
@@ -74,6 +77,7 @@ func (u *Turn) check(ctx context.Context, t *session, state *State, restore stri
 		return fmt.Errorf("read the last run of setup: %w", err)
 	}
 	if last != nil {
+		last.migrate(u.Recovery, texts)
 		if err := u.follow(t, state, last, digests); err != nil {
 			return err
 		}
@@ -163,10 +167,10 @@ func (u *Turn) End(ctx context.Context, failed bool) error {
 		return err
 	}
 	state, err := LoadState(u.File, u.Recovery.Tenant)
-	if err != nil || state.Revision == u.last.time {
+	if err != nil || state.Revision == u.last.time && reflect.DeepEqual(state.Cluster, u.last.Cluster) {
 		return err
 	}
-	state.Revision = u.last.time
+	state.Revision, state.Cluster = u.last.time, u.last.Cluster
 	return state.Write()
 }
 
@@ -176,9 +180,12 @@ func (u *Turn) record(ctx context.Context, running bool) error {
 	if err != nil {
 		return err
 	}
-	state.Revision = 0
+	state.Revision, state.Cluster = 0, nil
 	next := record{Restore: u.restore, Inputs: nextInputs(u.last.Inputs, u.workstation, u.digests), State: state, running: running}
-	known := record{Restore: u.last.Restore, Inputs: u.last.Inputs, State: u.last.State}
+	if next.Cluster, err = u.Recovery.Summarize(u.restore); err != nil {
+		return err
+	}
+	known := record{Restore: u.last.Restore, Inputs: u.last.Inputs, State: u.last.State, Cluster: u.last.Cluster}
 	if !running && !u.last.running && bytes.Equal(next.encode(), known.encode()) {
 		return nil
 	}
@@ -186,8 +193,11 @@ func (u *Turn) record(ctx context.Context, running bool) error {
 	if len(next.encode()) > nhi.MaxAddendumBytes { // other workstations then rely on their own creto.state
 		next.State = nil
 	}
-	addendum, digest := approvalapi.NewAddendum(next.encode())
-	r, err := u.submit(ctx, &setuprun.Body{Seen: u.seen, Record: digest, Running: running}, addendum)
+	submit := u.submit
+	if !u.Recovery.HasKeys() {
+		submit = u.submitWithLogin
+	}
+	r, err := submit(ctx, next.encode(), running)
 	if outcome, _ := creto.Outcome(err); outcome == verify.OutcomeConflict {
 		return errors.New("setup has run on another workstation since this run began; run setup again")
 	} else if err != nil {
@@ -199,8 +209,9 @@ func (u *Turn) record(ctx context.Context, running bool) error {
 }
 
 // submit signs as the authority. During a rotation, the ledger can still have its previous key.
-func (u *Turn) submit(ctx context.Context, body *setuprun.Body, addendum nhi.Addendum) (r *creto.Result, _ error) {
-	raw, err := body.Encode()
+func (u *Turn) submit(ctx context.Context, record []byte, running bool) (r *creto.Result, _ error) {
+	addendum, digest := approvalapi.NewAddendum(record)
+	raw, err := (&setuprun.Body{Seen: u.seen, Record: digest, Running: running}).Encode()
 	if err != nil {
 		return nil, err
 	}

@@ -49,7 +49,9 @@ func (t *twoAdminsPlanner) planTwoAdmins(context.Context) ([]*planItem, error) {
 
 // schedule divides a plan's items by who signs them.
 type schedule struct {
-	direct []*planItem // the authority's key
+	direct []*planItem // the authority's key, or else the operator's passkey
+	// alone follows direct in a run without the recovery file or the rule. It takes another passkey.
+	alone []*planItem
 	// requests are sent in order, each after the one before is made. The rule itself has the last.
 	requests [][]*planItem
 	// exception means that direct has protected items.
@@ -79,7 +81,7 @@ func newSchedule(items []*planItem, twoAdmins, emergency bool) schedule {
 
 // directTexts returns the plan's lines for the direct items.
 func (s schedule) directTexts() (texts []string) {
-	for _, item := range s.direct {
+	for _, item := range slices.Concat(s.direct, s.alone) {
 		mark := ""
 		if s.exception && item.isProtected() {
 			mark = markEmergency

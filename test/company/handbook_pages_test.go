@@ -156,9 +156,9 @@ func (h *handbook) runFence(t *testing.T, f *fence, want ...string) string {
 		if m := requestLink.FindStringSubmatch(line); m != nil && m[1] != "" {
 			page := p.confirm(t, &sender{code: m[1], page: m[2]})
 			pages.WriteString(page)
-			if isSetup {
+			if protected := strings.Contains(page, needsTwoAdmins); protected && isSetup {
 				waiting = append(waiting, m[2])
-			} else if strings.Contains(page, needsTwoAdmins) {
+			} else if protected {
 				h.people["deputy"].second(t, m[2])
 			}
 		} else if strings.HasPrefix(line, h.c.url+"/oauth/") {

@@ -36,7 +36,7 @@ func TestHandbook(t *testing.T) {
 		h.people[name] = h.c.hireInto(t, name, group)
 	}
 
-	for _, page := range []func(*testing.T){h.turnOnTwoAdmins, h.signInAndTeams, h.controls, h.leaver, h.monthEnd, h.audit, h.change} {
+	for _, page := range []func(*testing.T){h.turnOnTwoAdmins, h.putFileAway, h.signInAndTeams, h.controls, h.leaver, h.monthEnd, h.audit, h.change} {
 		page(t)
 	}
 	h.wantAllRun(t)
@@ -55,6 +55,10 @@ func (h *handbook) turnOnTwoAdmins(t *testing.T) {
 	r.wantEnd(t, 0, "waits for a second admin")
 	deputy.second(t, r.page)
 	wantText(t, operator.creto(t, "setup", "creto.yaml", "--yes", "--strict"), "was confirmed and made", "Wrote the backup")
+}
+
+func (h *handbook) putFileAway(t *testing.T) {
+	expect.NoError(t, os.Remove(h.c.operator.path("creto.recovery")))
 }
 
 func (h *handbook) signInAndTeams(t *testing.T) {

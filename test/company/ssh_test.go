@@ -7,7 +7,6 @@ import (
 	"net"
 	"os"
 	"path/filepath"
-	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -19,6 +18,12 @@ import (
 // It calls meanwhile repeatedly while no node restarts. It returns the output and the number of restarts.
 func (c *company) setupOverSSH(t *testing.T, meanwhile func(), flags ...string) (output string, restarts int) {
 	t.Helper()
+	return c.setupFrom(t, c.operator.shell, func(string) { meanwhile() }, flags...)
+}
+
+// setupFrom is setupOverSSH on any workstation. meanwhile gets the output so far.
+func (c *company) setupFrom(t *testing.T, workstation *shell, meanwhile func(output string), flags ...string) (output string, restarts int) {
+	t.Helper()
 	links := t.TempDir()
 	scripts, err := filepath.Abs("testdata/bin")
 	expect.NoError(t, err)
@@ -29,10 +34,13 @@ func (c *company) setupOverSSH(t *testing.T, meanwhile func(), flags ...string) 
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
-	workstation := c.operator.with("HOSTS_DIR="+links, "PATH="+scripts+":"+links+":"+os.Getenv("PATH"))
+	workstation = workstation.with("HOSTS_DIR="+links, "PATH="+scripts+":"+links+":"+os.Getenv("PATH"))
 	setup := workstation.command(ctx, append([]string{"setup", "creto.yaml", "--ssh", "--yes"}, flags...)...)
-	var printed strings.Builder
-	setup.Stdout, setup.Stderr = &printed, &printed
+	log, err := os.Create(filepath.Join(t.TempDir(), "output"))
+	expect.NoError(t, err)
+	defer log.Close()
+	printed := func() string { return readFile(t, log.Name()) }
+	setup.Stdout, setup.Stderr = log, log
 	expect.NoError(t, setup.Start())
 	done := make(chan error, 1)
 	go func() { done <- setup.Wait() }()
@@ -40,13 +48,13 @@ func (c *company) setupOverSSH(t *testing.T, meanwhile func(), flags ...string) 
 		select {
 		case err := <-done:
 			if err != nil || *transcriptFlag {
-				t.Logf("%s\n%s", setup, &printed)
+				t.Logf("%s\n%s", setup, printed())
 			}
 			expect.NoError(t, err)
-			return printed.String(), restarts
+			return printed(), restarts
 		case <-time.After(100 * time.Millisecond):
 		}
-		meanwhile()
+		meanwhile(printed())
 		for _, h := range c.hosts {
 			if os.Remove(h.path("reload")) == nil {
 				expect.NoError(t, h.server.Process.Signal(syscall.SIGHUP))
@@ -54,6 +62,9 @@ func (c *company) setupOverSSH(t *testing.T, meanwhile func(), flags ...string) 
 			if _, err := os.Stat(h.path("restart")); err == nil {
 				restarts++
 				h.stop(t)
+				if installed, err := os.Readlink(h.path("bin/creto")); err == nil { // see testdata/bin/dpkg
+					h.bin = installed
+				}
 				h.start(t)
 				h.awaitListener(t)
 				expect.NoError(t, os.Remove(h.path("restart")))
