@@ -57,6 +57,7 @@ var objects = map[string]string{
 	"sandbox.template":        " {Name}",
 	"sandbox.template.budget": " {Name}",
 	"sandbox.template.remove": " {Name}",
+	"setup.finalize":          " {Level}, after which the previous version cannot run",
 	"stripe.cancel":           " {Batch}",
 	"stripe.customer":         ": {Customer}",
 	"stripe.payer":            ": {Customer}",

@@ -36,7 +36,7 @@ func TestHandbook(t *testing.T) {
 		h.people[name] = h.c.hireInto(t, name, group)
 	}
 
-	for _, page := range []func(*testing.T){h.turnOnTwoAdmins, h.signInAndTeams, h.controls, h.leaver, h.monthEnd, h.audit, h.change} {
+	for _, page := range []func(*testing.T){h.turnOnTwoAdmins, h.putFileAway, h.signInAndTeams, h.controls, h.leaver, h.monthEnd, h.audit, h.change} {
 		page(t)
 	}
 	h.wantAllRun(t)
@@ -48,6 +48,10 @@ func (h *handbook) turnOnTwoAdmins(t *testing.T) {
 	wantText(t, h.c.firstRun, "The rule of two admins starts by itself")
 	deputy.acceptInvitation(t, find(t, h.c.firstRun, `(?s)/console/invitation#(.*)`))
 	deputy.approvePrices(t)
+}
+
+func (h *handbook) putFileAway(t *testing.T) {
+	expect.NoError(t, os.Remove(h.c.operator.path("creto.recovery")))
 }
 
 func (h *handbook) signInAndTeams(t *testing.T) {

@@ -237,6 +237,9 @@ func newTable() map[string]Kind {
 			OCSF: "record/recorded that {human} runs setup"},
 		setuprun.EmergencyKind: {Backup: Awaited, Body: setuprun.EmergencyBody{},
 			OCSF: "declare/declared an emergency, to use the authority's key in place of two admins"},
+		setuprun.FinalizeKind: {Body: setuprun.FinalizeBody{},
+			OCSF:   "allow/allowed finalizing the feature level {level}",
+			Action: "allow finalizing the feature level"},
 		setuprun.Kind: {Body: setuprun.Body{},
 			OCSF: "record/recorded a run of setup[, running {running}]"},
 
