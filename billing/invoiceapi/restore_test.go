@@ -94,7 +94,7 @@ func TestLostUsageKeepsItsSenderIDAndTime(t *testing.T) {
 	known.Event.Link, newer.Event.Link = link.ID, d.Delegate(nil, owner, bot, nil).ID
 	d.send(known, newer)
 	d.uploadWithoutAddenda()
-	d.restore(backup) // its quota has no room
+	d.restore(backup)                                          // its quota has no room
 	for _, e := range []*nhi.Event{known.Event, newer.Event} { // the earlier delegation replaces the lost one
 		r := d.Submit(ledgertest.Signed{Event: e, By: bot})[0]
 		if r.State != ledger.Duplicate {

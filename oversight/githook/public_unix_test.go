@@ -17,7 +17,8 @@ func TestPublicDirBelongsToTheUser(t *testing.T) {
 	if err := os.Symlink(own, link); err != nil || os.Chmod(writable, 0o777) != nil {
 		t.Fatal("cannot prepare the directories")
 	}
-	if !preparePublicDir(own) || !preparePublicDir(own) || preparePublicDir(link) || preparePublicDir(writable) {
+	created, reused := preparePublicDir(own), preparePublicDir(own)
+	if !created || !reused || preparePublicDir(link) || preparePublicDir(writable) {
 		t.Error("want only the user's own directory accepted")
 	}
 	if os.Chown(own, os.Getuid()+1, -1) == nil && preparePublicDir(own) { // only root can give it away
