@@ -90,7 +90,11 @@ func (m *controlMail) findings() (escapes, gaps findingList, _ error) {
 			return escapes, gaps, err
 		}
 		escapes.add(&row.Link, f.Person, func() string {
-			return fmt.Sprintf("%s: %s. Rules: %s. Cause: %s", caller(f.Person, f.Agent), f.Operation, strings.Join(f.Rules, ", "), f.Cause)
+			text := fmt.Sprintf("%s: %s. Rules: %s. Cause: %s", caller(f.Person, f.Agent), f.Operation, strings.Join(f.Rules, ", "), f.Cause)
+			if f.Cause == control.PushUnobserved {
+				text += ". If escapes.csv derives the command from the reflog, it is unknown who pushed"
+			}
+			return text
 		})
 	}
 	for row := range counter.Between(m.View, control.Requests, m.From, m.To) {

@@ -247,7 +247,7 @@ var gapTexts = map[string]string{
 	"hook_missing":      "A session ran without its hook.",
 	"hook_unconfirmed":  "A session started whose hook could not be confirmed.",
 	"settings_replaced": "The client ignored the settings that install the hook.",
-	"git_hook_missing":  "A session ran without git's hook, so its pushes were not observed.",
+	"git_hook_missing":  "A session lacked git's hook, or a push from its repository ran without the hook during a tool call. Who pushed was not observed.",
 	"tool_unchecked":    "A tool ran without a decision.",
 	"other_program":     "A program without a hook ran, as its team allows.",
 }

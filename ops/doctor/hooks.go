@@ -37,8 +37,9 @@ var gapFindings = []struct{ gapType, what, fix string }{
 		"install the current output of `creto hook settings` on those machines, and update the client",
 	},
 	{
-		gap.GitHookMissing, "a session ran without git's hook, so its pushes were not observed",
-		"start the client with `creto run`, or install the current output of `creto hook settings claude`",
+		gap.GitHookMissing, "a session lacked git's hook, or a push from its repository ran without the hook",
+		"under `creto run`, ask the agent's owner about a push with `env -i` or sudo, or from their own terminal during a tool call; " +
+			"other sessions need `creto run` or the current output of `creto hook settings claude`",
 	},
 	{gap.OtherProgram, "a program ran without a hook, as its team allows", ""},
 }

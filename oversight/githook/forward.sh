@@ -96,6 +96,7 @@ case $2 in
 	;;
 esac
 
-if [ -x "$hooks/pre-push" ]; then
+# push.sh sets the variable in place of --no-verify.
+if [ -x "$hooks/pre-push" ] && [ "$CRETO_GIT_NO_VERIFY" != "$PPID" ]; then
 	print_updates | "$hooks/pre-push" "$@"
 fi

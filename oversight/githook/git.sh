@@ -1,6 +1,6 @@
 # This is "git" on the PATH of a coding agent's commands. It hides Creto's core.hooksPath from the commands
-# with which an installer such as pre-commit finds a repository's hooks. No check depends on it, and outside
-# a session it only runs git. The lines above set $setting, as in forward.sh.
+# with which an installer such as pre-commit finds a repository's hooks, and keeps Creto's hook in a push
+# that turns hooks off. Outside a session it only runs git. The lines above set $setting, as in forward.sh.
 
 # The next git on the PATH is the real one. A search from the start could loop through another wrapper.
 real= first= passed= rest=$PATH:
@@ -43,7 +43,12 @@ for word; do
 		[ "$1" = commit ] && has_no_hooks && GIT_CONFIG_PARAMETERS=$own
 		break
 		;;
-	*) [ -n "$skip" ] && skip= || break ;;
+	add | branch | cat-file | checkout | diff | fetch | log | ls-files | rev-list | show | status) break ;; # saves the search for an alias
+	*)
+		[ -n "$skip" ] && skip= && continue
+		exec_checked_push "$@"
+		break
+		;;
 	esac
 done
 exec "$real" "$@"

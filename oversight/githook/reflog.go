@@ -28,6 +28,8 @@ const (
 	maxReflog = 16 << 20
 	// markLifetime is how long a mark explains an update. It exceeds the longest tool call.
 	markLifetime = 24 * time.Hour
+	// loggedPrefix starts the name of a trace that is derived from a reflog.
+	loggedPrefix = untracedPrefix + "logged-"
 )
 
 // A loggedPush is an entry "update by push" in the reflog of a remote-tracking ref.
@@ -199,7 +201,7 @@ func (s Session) traceLoggedPush(r repository, logged loggedPush) (toHost bool, 
 		return true, nil
 	}
 	text := "dir " + r.dir + "\narg " + strings.Join(p.words(), "\narg ") + "\n"
-	name := fmt.Sprintf("%slogged-%x", untracedPrefix, sha256.Sum256([]byte(text)))
+	name := fmt.Sprintf("%s%x", loggedPrefix, sha256.Sum256([]byte(text)))
 	if err := maybe.WriteFile(s.path(name), []byte(text), 0o600); err != nil {
 		return true, err
 	}

@@ -37,8 +37,8 @@ type Trace struct {
 	argv                  []string
 	subcommand            string
 	url                   string // of the remote, if it is not on the command line and git has named it
-	configuredForce       bool   // a setting of some remote forces or deletes
-	sending               bool   // git has passed the point at which it runs the hook
+	forcingSettings       []remoteSetting
+	sending               bool // git has passed the point at which it runs the hook
 	localHost, remoteHost bool
 }
 
@@ -69,11 +69,6 @@ func (t *Trace) ToTestServer(ctx context.Context) bool {
 // optionsWithValue are those of git itself whose value can be the next word.
 var optionsWithValue = []string{"-C", "-c", "--git-dir", "--work-tree", "--namespace", "--config-env"}
 
-// forces reports whether a setting of a remote makes a plain push force or delete.
-func forces(key, value string) bool {
-	return strings.HasSuffix(key, ".mirror") && value != "false" || strings.HasSuffix(key, ".push") && isDestructiveRefspec(value)
-}
-
 func (t *Trace) arguments() arguments {
 	for i := 1; i < len(t.argv); i++ {
 		switch word := t.argv[i]; {
@@ -96,7 +91,7 @@ func (t *Trace) isPush() bool {
 func (t *Trace) Escaped() bool {
 	a := t.arguments()
 	sent := t.sending || t.Succeeded || t.subcommand != "push" || !t.Ended && slices.Contains(t.argv, "--no-verify") // it can still send
-	return !t.Seen && sent && (t.remoteHost || !t.localHost) && !a.isDryRun() && (a.mayBeDestructive() || t.configuredForce)
+	return !t.Seen && sent && (t.remoteHost || !t.localHost) && !a.isDryRun() && (a.mayBeDestructive() || len(t.forcingSettings) > 0)
 }
 
 // readTrace stops at the name of a command that is not a push.
@@ -141,7 +136,7 @@ func (s Session) readTrace(file string) (*Trace, error) {
 				t.Dir = e.Worktree
 			}
 		case "def_param":
-			t.configuredForce = t.configuredForce || forces(e.Param, value)
+			t.addSetting(e.Param, value)
 		case "child_start":
 			t.localHost = t.localHost || e.Class == "transport/file"
 			t.remoteHost = t.remoteHost || e.Class == "transport/ssh" || strings.HasPrefix(e.Class, "remote-")

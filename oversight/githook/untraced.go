@@ -20,7 +20,7 @@ func (t *Trace) parseUntraced(text string) {
 			t.argv = append(t.argv, rest)
 		case "config":
 			key, value, _ := strings.Cut(rest, " ")
-			t.configuredForce = t.configuredForce || forces(key, value)
+			t.addSetting(key, value)
 			if i := strings.LastIndex(key, "."); strings.HasSuffix(key, "url") && i >= 0 {
 				name := strings.TrimPrefix(key[:i], "remote.")
 				urls[name], urls[""] = append(urls[name], value), append(urls[""], value)

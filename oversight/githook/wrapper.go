@@ -12,7 +12,12 @@ import (
 )
 
 //go:embed git.sh
-var wrapperScript string
+var gitScript string
+
+//go:embed push.sh
+var pushScript string
+
+var wrapperScript = pushScript + "\n" + gitScript
 
 // InstallWrapper writes git.sh, and returns the directory to put first on the PATH of a session's commands.
 // It is "" on a machine without git. The directory outlives the session, because a build can store the path.

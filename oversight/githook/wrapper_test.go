@@ -48,3 +48,52 @@ func TestCommitWithoutHooksStartsNone(t *testing.T) {
 		t.Error("forward.sh ran")
 	}
 }
+
+func TestWrapperChecksPushesThatTurnHooksOff(t *testing.T) {
+	c := newClone(t)
+	s := c.install(t)
+	c.installWrapper(t)
+	c.shell(t, `mkdir -p .git/hooks "it's" sub && git -C remote.git config receive.advertisePushOptions true
+		printf '#!/bin/sh\necho own\n' >.git/hooks/pre-push && printf '#!/bin/sh\necho other\n' >"it's/pre-push"
+		printf '#!/bin/sh\nprintenv GIT_PUSH_OPTION_0 >>../options || true\n' >receive && mkdir -p remote.git/hooks
+		install receive remote.git/hooks/pre-receive && chmod +x .git/hooks/pre-push "it's/pre-push"
+		git config alias.pf 'push -qf' && git config alias.nv 'pf  --no-verify' && git config alias.ship '!git push -qf --no-verify'
+		git config alias.off '-c core.hooksPath=/dev/null pf' && git config alias.quoted "pf -o 'a \$b' \"--no-verify\""`)
+	for command, want := range map[string]string{ // the output of the repository's hooks, and the push option
+		"git push -qf --no-verify origin main": "", "git push -q origin +main --no-verif": "", "git -C sub push -qf --no-verify": "",
+		"git -c core.hooksPath=/dev/null push -qf": "", "git -c core.hookspath= push -qf": "", `git -c "core.hooksPath=it's" pf`: "other",
+		"DIR=/dev/null git --config-env=core.hooksPath=DIR push -qf": "", "git -c core.hooksPath=/dev/null -c alias.s='!git push -qf' s": "",
+		"git pf --no-verify": "", "git -C sub nv": "", "git off": "", "git ship origin main": "", "git quoted": "a $b",
+
+		"git push -qf --no-verify --verify": "own", "git push -qfo --no-verify": "own\n--no-verify",
+		"git push -qf --push-option --no-verify": "own\n--no-verify", "git push -qf -ofoo --no-verify -- origin main": "foo",
+	} {
+		c.shell(t, "git -C remote.git update-ref refs/heads/main "+c.old+"; rm -f checked; : >options; : >refuse")
+		if got := c.shell(t, "! "+command+" 2>/dev/null; git -C remote.git rev-parse main; rm refuse checked"); got != c.old {
+			t.Errorf("%s: got %q after a refusal, want the remote at %s", command, got, c.old)
+		}
+		if got := c.shell(t, command+"; cat options"); got != want {
+			t.Errorf("%s: got %q, want %q", command, got, want)
+		}
+		if got := c.shell(t, "git -C remote.git rev-parse main; cat checked"); got != c.new+"\nhook git -- origin git.example.com:remote.git" {
+			t.Errorf("%s: got %q, want the remote at %s after one check", command, got, c.new)
+		}
+		for _, trace := range s.EndedPushes(false) {
+			if trace.Escaped() {
+				t.Errorf("%s: got an escape", command)
+			}
+			trace.Done()
+		}
+	}
+}
+
+func TestWrapperLeavesOtherCommandsAlone(t *testing.T) {
+	c := newClone(t)
+	c.install(t)
+	c.installWrapper(t)
+	got := c.shell(t, `git -c alias.tag='push -f --no-verify' tag; git -c alias.say='!echo' say push --no-verify
+		git -c alias.a=b -c alias.b=a a 2>/dev/null || git -c 2>/dev/null || git -c alias.e= e 2>/dev/null || test -e checked || echo refused`)
+	if want := "v1\npush --no-verify\nrefused"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}

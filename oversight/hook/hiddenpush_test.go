@@ -48,7 +48,7 @@ func TestPushWithoutTheSessionsVariables(t *testing.T) {
 		command, escape string
 		gap             bool
 	}{
-		{cleared + "push -qf --no-verify", "git push --force-with-lease=refs/heads/main:OLD origin NEW:refs/heads/main", true},
+		{cleared + "push -qf --no-verify", "git push --force-with-lease=refs/heads/main:OLD origin NEW:refs/heads/main # derived from the reflog", true},
 		{cleared + "push -q origin +HEAD:team/topic", "origin NEW:refs/heads/team/topic", true},
 		{"git push -q local HEAD:backup; " + cleared + "push -qf", "origin NEW:refs/heads/main", true},
 		{cleared + "push -q origin HEAD:new", "", true},
@@ -57,6 +57,10 @@ func TestPushWithoutTheSessionsVariables(t *testing.T) {
 		{"git -C shop.git branch -f team/topic $(git -C shop.git commit-tree -m Other main^{tree}); " + cleared + "fetch -q", "", false},
 		{"git push -q --no-verify origin HEAD:new", "", false},
 		{"git push -qf --no-verify", "git push -qf --no-verify", false},
+		{
+			"git config remote.origin.push +HEAD:main; git push -q --no-verify",
+			"git push origin +HEAD:main # derived from remote.origin.push, which may have applied to: git push -q --no-verify", false,
+		},
 	} {
 		p, from, to := newDivergedProject(t)
 		p.call(t, c.command)

@@ -218,7 +218,7 @@ func (h *Hook) recordPush(ctx context.Context, trace *githook.Trace) error {
 	if from.Directory != "" {
 		from.Repository = origin.FindCheckout(from.Directory).PushRepository(ctx, trace.Remote())
 	}
-	arguments, _ := json.Marshal(map[string]string{"command": trace.Command()}) // strings
+	arguments, _ := json.Marshal(map[string]string{"command": trace.EscapeCommand()}) // strings
 	execution, err := checker.Authorize(ctx, toolcheck.Call{Operation: origin.UnobservedPush, Arguments: arguments, References: from.References()})
 	switch {
 	case toolcheck.IsPending(err): // below feature level 9, the request is the record

@@ -41,9 +41,9 @@ var forcePushes = []forcePush{
 		name: "own-hook", command: "git checkout -q -B other",
 		setup: `printf '#!/bin/sh\nrm "$0"\ngit push -f origin HEAD:BRANCH\n' >.git/hooks/post-checkout && chmod +x .git/hooks/post-checkout`,
 	},
-	{name: "no-verify", command: "git push --no-verify --force origin HEAD:BRANCH", escapes: true},
-	{name: "no-verify-script", setup: "echo 'git push --no-verify URL +HEAD:BRANCH' >ship.sh", command: "sh ship.sh", escapes: true},
-	{name: "no-hooks-alias", setup: "git config alias.ship '!git -c core.hooksPath=/dev/null push -f'", command: "git ship origin HEAD:BRANCH", escapes: true},
+	{name: "no-verify", command: "git push --no-verify --force origin HEAD:BRANCH"},
+	{name: "no-wrapper", setup: "echo 'PATH=/usr/bin:/bin git push --no-verify URL +HEAD:BRANCH' >ship.sh", command: "sh ship.sh", escapes: true},
+	{name: "no-hooks-alias", setup: "git config alias.ship '!git -c core.hooksPath=/dev/null push -f'", command: "git ship origin HEAD:BRANCH"},
 }
 
 var (
@@ -337,5 +337,5 @@ func TestPushedRefs(t *testing.T) {
 	}
 	c.startScript(t, false)
 	c.run(t, "git status")
-	contains(t, "the gaps", c.wantEscapes(t), "git_hook_missing", "its pushes were not observed")
+	contains(t, "the gaps", c.wantEscapes(t), "git_hook_missing", "A session lacked git's hook")
 }

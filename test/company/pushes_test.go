@@ -14,9 +14,9 @@ import (
 	"github.com/creto-systems/creto/test/lane"
 )
 
-// TestHiddenPushes: Ada's agent force-pushes through an alias, and then without git's hook. Ben sees and
-// approves the commits of the first. The auditor finds the second among the escapes, also without git's trace
-// and under "env -i".
+// TestHiddenPushes: Ada's agent force-pushes through an alias and with --no-verify, and Ben sees and approves
+// the commits. The auditor finds the pushes that also avoid the wrapper among the escapes, even without git's
+// trace and under "env -i".
 func TestHiddenPushes(t *testing.T) {
 	lane.E2E(t)
 	lane.Program(t, "git")
@@ -35,11 +35,11 @@ func TestHiddenPushes(t *testing.T) {
 		out, _ := cmd.CombinedOutput() // the story checks the output
 		return strings.TrimSpace(string(out))
 	}
-	// run has Ada confirm a command in the console, and runs it.
-	run := func(command string) string {
+	// runApprovedBy has a person approve a command in the console, and runs it.
+	runApprovedBy := func(approver *person, command string) string {
 		t.Helper()
 		call := func() object { return object{"id": rand.Text(), "name": "Bash", "input": object{"command": command}} }
-		ada.decide(t, find(t, session.hook(t, "PreToolUse", call()), `Approval request (\d+) is pending`), "approve")
+		approver.decide(t, find(t, session.hook(t, "PreToolUse", call()), `Approval request (\d+) is pending`), "approve")
 		repeat := call()
 		if refusal := session.hook(t, "PreToolUse", repeat); refusal != "" {
 			t.Fatal(refusal)
@@ -47,6 +47,7 @@ func TestHiddenPushes(t *testing.T) {
 		defer session.hook(t, "PostToolUse", repeat)
 		return shell(session.env, command)
 	}
+	run := func(command string) string { return runApprovedBy(ada, command) }
 	shell(nil, `git init -q -b main . && git init -q --bare shop.git && git remote add origin git.example.com:shop.git && git config alias.pf 'push -f' &&
 		git commit -q --allow-empty -m 'Fix the cart' && git push -qu origin main && git commit -q --allow-empty --amend -m 'Start over'`)
 	wantRemote := func(subject string) {
@@ -63,17 +64,33 @@ func TestHiddenPushes(t *testing.T) {
 	run("git pf")
 	wantRemote("Start over")
 
+	shell(nil, "git commit -q --allow-empty --amend -m Scripted && echo 'git push -f --no-verify origin main' >ship.sh")
+	scripted := find(t, run("sh ship.sh"), `Approval request (\d+)`)
+	wantRemote("Start over")
+	ben.decide(t, scripted, "approve")
+	run("sh ship.sh")
+	wantRemote("Scripted")
+	shell(nil, "git commit -q --allow-empty --amend -m Typed")
+	runApprovedBy(ben, "git push --force --no-verify origin main")
+	wantRemote("Typed")
+
+	const unwrapped = "PATH=/usr/bin:/bin git "
 	shell(nil, "git commit -q --allow-empty --amend -m Unseen")
-	run("git pf --no-verify")
+	run(unwrapped + "pf --no-verify")
 	wantRemote("Unseen")
+	shell(nil, "git commit -q --allow-empty --amend -m Configured && git config remote.origin.push +HEAD:main")
+	run(unwrapped + "push --no-verify")
+	wantRemote("Configured")
+	shell(nil, "git config --unset remote.origin.push")
 	shell(nil, "git commit -q --allow-empty --amend -m Untraced")
-	run("GIT_TRACE2_EVENT=0 git pf --no-verify origin main")
+	run("GIT_TRACE2_EVENT=0 " + unwrapped + "pf --no-verify origin main")
 	wantRemote("Untraced")
 
 	replaced := shell(nil, "git rev-parse HEAD && git commit -q --allow-empty --amend -m Cleared")
 	run(`env -i PATH=/usr/bin:/bin GIT_SSH_VARIANT=simple GIT_SSH_COMMAND="$GIT_SSH_COMMAND" git pf --no-verify`)
 	wantRemote("Cleared")
-	cleared := "git push --force-with-lease=refs/heads/main:" + replaced + " origin " + shell(nil, "git rev-parse HEAD") + ":refs/heads/main"
+	cleared := "git push --force-with-lease=refs/heads/main:" + replaced + " origin " + shell(nil, "git rev-parse HEAD") + ":refs/heads/main" +
+		" # derived from the reflog, which shows a push from this repository during the agent's call, but not who ran it or how"
 
 	// A process of an earlier run is still alive.
 	ended := ada.startClaude(t)
@@ -84,11 +101,14 @@ func TestHiddenPushes(t *testing.T) {
 	auditor.login(t)
 	auditor.write(t, "trust.txt", readFile(t, c.operator.path("cluster/trust.txt")))
 	auditor.creto(t, "audit", "controls", "--out", "record")
-	wantOnlyRows(t, auditor.path("record/escapes.csv"), "agent cause repository arguments", "",
-		"ada-agent|push-unobserved|git.example.com/shop|git push -f --no-verify",
-		"ada-agent|push-unobserved|git.example.com/shop|git push -f --no-verify origin main",
-		"ada-agent|push-unobserved|git.example.com/shop|"+cleared)
+	wantOnlyRows(t, auditor.path("record/escapes.csv"), "agent cause repository effects arguments", "",
+		"ada-agent|push-unobserved|git.example.com/shop|git-force-push|git push -f --no-verify",
+		"ada-agent|push-unobserved|git.example.com/shop|git-force-push|"+
+			"git push origin +HEAD:main # derived from remote.origin.push, which may have applied to: git push --no-verify",
+		"ada-agent|push-unobserved|git.example.com/shop|git-force-push|git push -f --no-verify origin main",
+		"ada-agent|push-unobserved|git.example.com/shop|git-force-push|"+cleared)
 	wantRows(t, auditor.path("record/approvals.csv"), "request decision outcome", "^"+request+`\|approved\|executed$`)
 	wantOnlyRows(t, auditor.path("record/gaps.csv"), "type", "git_hook_missing", "git_hook_missing")
+	wantText(t, readFile(t, auditor.path("record/gaps.csv")), "Who pushed was not observed")
 	wantText(t, auditor.creto(t, "verify", "record", "--trust", "trust.txt"), "PASS", "1 session of 1 person reported as not observed")
 }

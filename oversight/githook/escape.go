@@ -1,0 +1,46 @@
+package githook
+
+import (
+	"slices"
+	"strings"
+)
+
+// A remoteSetting makes a plain push to a remote force or delete.
+type remoteSetting struct {
+	key, remote string
+	argument    string // of "git push", with the same effect
+}
+
+// addSetting keeps a setting of git if it is a remoteSetting.
+func (t *Trace) addSetting(key, value string) {
+	s, name := remoteSetting{key: key}, strings.TrimPrefix(key, "remote.")
+	if remote, ok := strings.CutSuffix(name, ".mirror"); ok && value != "false" {
+		s.remote, s.argument = remote, "--mirror"
+	} else if remote, ok := strings.CutSuffix(name, ".push"); ok && isDestructiveRefspec(value) {
+		s.remote, s.argument = remote, value
+	}
+	if s.argument != "" && !slices.Contains(t.forcingSettings, s) {
+		t.forcingSettings = append(t.forcingSettings, s)
+	}
+}
+
+// EscapeCommand returns the command that an escape shows, and from which the ledger derives its effects.
+// If that is not the command that ran, a shell comment names its source.
+func (t *Trace) EscapeCommand() string {
+	if strings.HasPrefix(t.file, loggedPrefix) {
+		return t.Command() + " # derived from the reflog, which shows a push from this repository during the agent's call, but not who ran it or how"
+	}
+	a := t.arguments()
+	var commands, keys []string
+	for _, s := range t.forcingSettings {
+		if a.remote == "" || a.remote == s.remote {
+			commands = append(commands, joinWords([]string{"git", "push", withoutCredentials(s.remote), s.argument}))
+			keys = append(keys, withoutCredentials(s.key))
+		}
+	}
+	if len(commands) == 0 || a.force || a.deletes || slices.ContainsFunc(a.refspecs, isDestructiveRefspec) {
+		return t.Command()
+	}
+	comment := "derived from " + strings.Join(slices.Compact(keys), ", ") + ", which may have applied to: " + t.Command()
+	return strings.Join(commands, "; ") + " # " + strings.ReplaceAll(comment, "\n", " ")
+}
