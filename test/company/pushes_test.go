@@ -31,8 +31,8 @@ func TestHiddenPushes(t *testing.T) {
 	git := append(githost.Env(), "GIT_SSH_VARIANT=simple", `GIT_SSH_COMMAND=sh -c 'unset GIT_CONFIG_PARAMETERS; eval "$2"' ssh`)
 	shell := func(env []string, script string) string {
 		cmd := exec.CommandContext(t.Context(), "sh", "-c", script)
-		cmd.Dir, cmd.Env = session.dir, slices.Concat(env, git)
-		out, _ := cmd.CombinedOutput() // the story checks the output
+		cmd.Dir, cmd.Env = session.dir, slices.Concat(git, env) // a session's PATH has the wrapper
+		out, _ := cmd.CombinedOutput()                          // the story checks the output
 		return strings.TrimSpace(string(out))
 	}
 	// runApprovedBy has a person approve a command in the console, and runs it.
