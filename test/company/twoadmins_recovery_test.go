@@ -26,6 +26,7 @@ func TestRecoveryFileUnderTwoAdmins(t *testing.T) {
 	start := time.Now()
 	waiting := c.admin.send(t, "retention", "set", "usage=400")
 	c.leave(t, waiting)
+	c.operator.edit(t, "member_budget: 5USD/7d", "member_budget: 6USD/7d") // so that setup writes a backup
 	beforeRotation := c.keepBackup(t, c.operator.creto(t, "setup", "creto.yaml", "--yes"))
 	c.deputy.browser.Post(t, waiting.page+"/reject", nil)
 
