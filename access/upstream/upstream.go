@@ -249,10 +249,12 @@ func (l List) Matches(entries []Entry) bool {
 func (l List) OnlyTightens(e Entry) bool { return e.SecondPerson && l.HasTarget(e) }
 
 // Renames reports whether an entry of the list is missing from a file's entries, which have a new name
-// for the same address and settings. The old name is then served until the list has the new one.
+// for an entry that is otherwise equal. The old name is then served until the list has the new one.
 func (l List) Renames(old Entry, file []Entry) bool {
 	return indexOf(file, old.Name) < 0 && slices.ContainsFunc(file, func(e Entry) bool {
-		return indexOf(l.Entries, e.Name) < 0 && e.Address == old.Address && e.Settings == old.Settings
+		renamed := old
+		renamed.Name = e.Name
+		return indexOf(l.Entries, e.Name) < 0 && e == renamed
 	})
 }
 

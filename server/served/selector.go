@@ -118,7 +118,8 @@ func named(list upstream.List, file *settings) (entries []upstream.Entry) {
 		}
 	}
 	for _, e := range list.Entries {
-		if list.Renames(e, file.entries) {
+		// A node's file has no approvals. Setup has them, and removes an entry at once if they differ.
+		if list.Renames(e.Target(), file.entries) {
 			entries = append(entries, e.Target())
 		}
 	}
