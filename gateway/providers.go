@@ -10,6 +10,8 @@ import (
 
 	"github.com/creto-systems/creto/billing/pricebook/cloudprice"
 	"github.com/creto-systems/creto/internal/lazy/regexp"
+	"github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/meter/money"
 )
 
 // providerHosts maps hosts to the names of their providers in LiteLLM's price list.
@@ -109,6 +111,8 @@ func (t target) maker() string {
 func (b *book) ownership(t target) ownership {
 	maker := t.maker()
 	switch {
+	case t.provider == "" && b.listsAsSelfHosted(t.model):
+		return foreignModel
 	case t.provider == "":
 		return unknownModel
 	case t.provider == maker, t.provider == PlatformAzure && maker == "openai", b.listsUnder(t.provider, t.model):
@@ -161,6 +165,36 @@ func (b *book) listsUnder(provider, model string) bool {
 func (b *book) listsElsewhere(model string) bool {
 	names, listed := b.tableEntry(model)
 	return listed && (strings.Contains(model, "/") || !slices.Contains(names, model))
+}
+
+// listsAsSelfHosted reports whether the book prices a model only as PROVIDER/MODEL, and either for free
+// or under a provider that is no known vendor. Such a price outlasts the deployment for which it was added.
+func (b *book) listsAsSelfHosted(model string) bool {
+	names, _ := b.tableEntry(model)
+	var listed, sold bool
+	for _, name := range names {
+		if name == model {
+			return false
+		}
+		if provider, rest, _ := strings.Cut(name, "/"); rest == model {
+			listed, sold = true, sold || b.isVendor(provider)
+		}
+	}
+	if !listed || !sold {
+		return listed
+	}
+	rate, err := money.UnitPrice(b.Book, kind.TokensInput, map[string]string{kind.DimModel: model})
+	return err == nil && rate.Sign() == 0
+}
+
+// isVendor reports whether the gateway or the book's price list knows a prefix of model names.
+func (b *book) isVendor(prefix string) bool {
+	for _, prefixes := range b.ModelTable.Providers {
+		if slices.Contains(prefixes, prefix) {
+			return true
+		}
+	}
+	return IsKnownProvider(prefix) || IsPlatform(prefix)
 }
 
 // servers removes the members without a model that would only receive the prompt. With

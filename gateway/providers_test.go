@@ -8,8 +8,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/creto-systems/creto/billing/modelprice"
 	"github.com/creto-systems/creto/billing/pricebook/litellm"
 	"github.com/creto-systems/creto/gateway/wire"
+	"github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/meter/price"
 	"github.com/creto-systems/creto/nhi"
 )
 
@@ -104,6 +107,33 @@ func TestPromptsGoOnlyToTheirProviders(t *testing.T) {
 			if strings.Join(got, " ") != want {
 				t.Errorf("%s among %s, own_models_only %t: got %q, want %q", c.model, c.deployments, strict, got, want)
 			}
+		}
+	}
+}
+
+func TestRemovedSelfHostedModelReachesNoOtherProvider(t *testing.T) {
+	for _, c := range []struct {
+		name, price string
+		want        int
+	}{
+		{"gpus/own", "0", http.StatusNotFound},
+		{"gpus/own", "0.000001", http.StatusNotFound},
+		{"groq/own", "0", http.StatusNotFound},
+		{"groq/own", "0.000001", http.StatusOK},
+		{"own", "0", http.StatusOK},
+	} {
+		h := newHarness(t, "deployments: [{name: rest, ENDPOINT}]", []string{"m"}, func(w http.ResponseWriter, _ *http.Request) {
+			fmt.Fprint(w, `{"status":"completed","usage":{"input_tokens":5,"output_tokens":5}}`)
+		})
+		_, b := vendorList(t)
+		var err error
+		each := price.MustParse(c.price)
+		b.Book, err = modelprice.Add(b.Book, c.name, []price.Rate{{Prices: map[string]price.Decimal{kind.TokensInput: each, kind.TokensOutput: each}}})
+		check(t, err)
+		h.books.current.Store(b)
+		w := h.call("/responses", `{"model":"own","input":"secret","max_output_tokens":16}`)
+		if w.Code != c.want || (len(h.received) > 0) != (c.want == http.StatusOK) {
+			t.Errorf("%+v: got %d %s, and the provider got %d calls", c, w.Code, w.Body, len(h.received))
 		}
 	}
 }
