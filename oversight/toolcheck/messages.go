@@ -151,7 +151,9 @@ func Explain(operation string, err error) error {
 	case st.Code() == codes.Unauthenticated, st.Code() == codes.NotFound && (reason == "" || reason == "not_found"):
 		return NotRun("the agent's token is invalid, expired or revoked. Ask the user to run `creto login`, or `creto agent renew` for an agent with its own token, and to restart the agent.")
 	case reason == kind.ReasonScope && strings.HasPrefix(operation, "mcp."):
-		return NotRun("%s. Ask the user to check that the agent's scope includes mcp.* or this server, as in mcp.NAME.*.", st.Message())
+		cause, _, _ := strings.Cut(st.Message(), ";") // the rest does not apply to a personal agent
+		return NotRun("%s. Ask the user to run `creto login` again and restart the agent. For an agent with its own token, "+
+			"add mcp.* or this server, as in mcp.NAME.*, with `creto agent renew --scope`.", cause)
 	case reason == kind.ReasonScope:
 		return NotRun("the agent may not request %s. If the user's team is not supervised, the client must restart without the hook, "+
 			"or an admin must turn on supervision and the user run `creto login` again. "+
