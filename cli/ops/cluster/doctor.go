@@ -212,7 +212,9 @@ func checkTenant(parent context.Context, env *cmdenv.Env, report *doctor.Report,
 		report.CheckOverlaps(doctor.SurveyOverlaps(ctx, cl, env.Settings.Tenant))
 		report.CheckStarters(doctor.SurveyWorkloads(ctx, cl, env.Settings.Tenant))
 		report.CheckRoles(doctor.SurveySettings(ctx, cl, env.Settings.Tenant))
-		report.CheckNotifications(doctor.SurveyNotifications(ctx, cl, env.Settings.Tenant))
+		notifications := doctor.SurveyNotifications(ctx, cl, env.Settings.Tenant)
+		report.CheckNotifications(notifications)
+		report.CheckAdminMail(doctor.SurveyAdminMail(ctx, cl, env.Settings.Tenant, notifications, tenant.People))
 		report.CheckRestore(doctor.SurveyRestore(ctx, cl, env.Settings.Tenant))
 	}
 	return tenant.Err
