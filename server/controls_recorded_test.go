@@ -128,7 +128,7 @@ func TestRecordedControlsV2(t *testing.T) {
 		`owner-prompted|billing|ada|ada-coder|git push --force origin prompted|included`)
 	r.want(controls.ApprovalsFile, "team team_id arguments_state outcome",
 		fmt.Sprintf("billing|%s|included|executed", payments),
-		fmt.Sprintf("billing|%s|in long-arguments.txt|expired", payments),
+		fmt.Sprintf("billing|%s|in long-arguments.txt|voided", payments),
 		fmt.Sprintf("billing|%s|included|denied", payments))
 	r.want(controls.ExceptionsFile, "type person reason", "joined-identities|bob|", "key|kim|lee lost a passkey", "key||no reason given")
 	r.want(controls.OutsideFile, "agent reason", "bot|unsupervised", "cy-coder|team-records", "dee-coder|no-team", "cy-coder|team-off")

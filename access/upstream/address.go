@@ -49,6 +49,11 @@ func Address(rawURL string) string {
 	return (&url.URL{Scheme: u.Scheme, Host: u.Host}).String() + rest
 }
 
+// Endpoint removes an address's query and final slash, and the ID that tooldef can append.
+func Endpoint(address string) string {
+	return strings.TrimSuffix(address[:strings.IndexAny(address+" ", "? ")], "/")
+}
+
 func describeParameter(host, parameter string) string {
 	name, value, _ := strings.Cut(parameter, "=")
 	switch {

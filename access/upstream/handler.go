@@ -1,6 +1,9 @@
 package upstream
 
 import (
+	"crypto/sha256"
+	"slices"
+
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/rows"
@@ -13,11 +16,37 @@ import (
 )
 
 // tableUpstreams has a row under each type for which an event was accepted, and under the ID of each
-// separate gateway.
+// separate gateway. It also has a row under the guardKey of each address that has needed a second person.
 const tableUpstreams ledger.Table = 0xa2
 
 type row struct {
-	Entries []Entry `cbor:"1,keyasint,omitempty"`
+	Entries []Entry  `cbor:"1,keyasint,omitempty"`
+	Removed []string `cbor:"2,keyasint,omitempty"` // see RemovedServers
+}
+
+// maxRemoved limits row.Removed.
+const maxRemoved = 16
+
+// guardKey is longer than a type and than an ID.
+func guardKey(address string) []byte {
+	sum := sha256.Sum256([]byte(Endpoint(address)))
+	return sum[:]
+}
+
+// Bypassed returns the last MCP server that needed a second person at the address of an entry that needs
+// none, or "". That server may have been removed since.
+func Bypassed(v ledger.View, e *Entry) string {
+	if e.Type != MCPServer || e.SecondPerson {
+		return ""
+	}
+	name, _ := rows.Value[string](v, tableUpstreams, guardKey(e.Address))
+	return name
+}
+
+// RemovedServers returns the last MCP servers that needed a second person and that an admin has removed.
+func RemovedServers(v ledger.View) []string {
+	r, _ := rows.Value[row](v, tableUpstreams, []byte(MCPServer))
+	return r.Removed
 }
 
 // Read returns a tenant's list of one type.
@@ -62,17 +91,30 @@ func (handler) Decide(v ledger.View, ev *ledger.Event, _ ledger.Stamp) ledger.De
 		return meter.Refuse(verify.OutcomeInvalid, "the body is invalid")
 	}
 	old := Read(v, body.entryType())
+	next := row{Entries: body.applyTo(old.Entries)}
+	if body.entryType() == MCPServer {
+		next.Removed = slices.DeleteFunc(RemovedServers(v), func(name string) bool { return indexOf(next.Entries, name) >= 0 })
+	}
+	var guard []ledger.Write
 	switch b := body.(type) {
+	case *Entry:
+		if b.SecondPerson {
+			guard = []ledger.Write{{Table: tableUpstreams, Key: guardKey(b.Address), Value: canon.MustMarshal(b.Name)}}
+		}
 	case *RemoveBody:
-		if _, ok := old.Get(b.Name); !ok {
+		e, ok := old.Get(b.Name)
+		if !ok {
 			return meter.Refuse(verify.OutcomeNotFound, "the ledger has no such provider or MCP server")
+		}
+		if e.SecondPerson {
+			next.Removed = append(next.Removed[max(0, len(next.Removed)+1-maxRemoved):], e.Name)
 		}
 	case *RecordBody:
 		if b.Upgrade && !old.Open || !old.Open && old.Matches(b.Entries) {
 			return meter.Refuse(verify.OutcomeConflict, "the list is already recorded")
 		}
 	}
-	return write([]byte(body.entryType()), body.applyTo(old.Entries))
+	return write([]byte(body.entryType()), next, guard...)
 }
 
 // recordSeparate replaces the list of the gateway that has signed an event.
@@ -83,13 +125,13 @@ func recordSeparate(v ledger.View, ev *ledger.Event, b *RecordBody) ledger.Decis
 	if old, found := rows.Value[row](v, tableUpstreams, ev.Agent[:]); found && (List{Entries: old.Entries}).Matches(b.Entries) {
 		return meter.Refuse(verify.OutcomeConflict, "the list is already recorded")
 	}
-	return write(ev.Agent[:], b.Entries)
+	return write(ev.Agent[:], row{Entries: b.Entries})
 }
 
-func write(key []byte, entries []Entry) ledger.Decision {
-	value, err := canon.Marshal(row{Entries: entries})
-	if err != nil || len(value) > canon.MaxBytes || len(entries) > maxEntries {
+func write(key []byte, r row, others ...ledger.Write) ledger.Decision {
+	value, err := canon.Marshal(r)
+	if err != nil || len(value) > canon.MaxBytes || len(r.Entries) > maxEntries {
 		return meter.Refuse(verify.OutcomeInvalid, "the list is full; remove a provider or an MCP server")
 	}
-	return ledger.Decision{Writes: []ledger.Write{{Table: tableUpstreams, Key: key, Value: value}}}
+	return ledger.Decision{Writes: append(others, ledger.Write{Table: tableUpstreams, Key: key, Value: value})}
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/creto-systems/creto/access/change"
 	"github.com/creto-systems/creto/access/people"
+	"github.com/creto-systems/creto/access/upstream"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/refusal"
 	"github.com/creto-systems/creto/ledger/verify"
@@ -76,9 +77,9 @@ type preview struct {
 	exhausted map[nhi.ID]*meter.Counter
 }
 
-// Run previews events. It runs no handler after the last event that changes access or may exhaust a
-// limit, and none for usage or billing. If it fails, or ctx ends, it also returns the effects that it
-// has found until then.
+// Run previews events. Except for providers and MCP servers, it runs no handler after the last event
+// that changes access or may exhaust a limit, and none for usage or billing. If it fails, or ctx ends,
+// it also returns the effects that it has found until then.
 func Run(ctx context.Context, cfg Config, events []change.Event) (Effects, error) {
 	p := &preview{Config: cfg, after: newOverlay(cfg.View), record: &record{name: cfg.Name}, meter: meter.New()}
 	err := p.run(ctx, events)
@@ -107,6 +108,7 @@ func (p *preview) run(ctx context.Context, events []change.Event) (err error) {
 	}
 	for i, e := range events {
 		decide := i <= last && (changesAccess(e.Kind) || slices.Contains(preparingKinds, e.Kind))
+		decide = decide || e.Kind == upstream.KindSet || e.Kind == upstream.KindRemove // the marks of later steps depend on them
 		if !decide && !control.IsConfiguration(e.Kind) && !counter.IsSetting(e.Kind) {
 			continue
 		}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/creto-systems/creto/access/change"
 	"github.com/creto-systems/creto/access/change/request"
+	"github.com/creto-systems/creto/access/upstream"
 	"github.com/creto-systems/creto/evidence/timeline/kinds"
 	"github.com/creto-systems/creto/ledger"
 	meterkind "github.com/creto-systems/creto/meter/kind"
@@ -173,6 +174,10 @@ func actionOf(e *event) string {
 		return either(b.Cost == 0 && len(b.Quantities) == 0, "resolve the call as not billed", Action(e.Kind))
 	case *registry.StatusBody:
 		return either(b.Key != nhi.Digest{}, "revoke a key of the identity", Action(e.Kind))
+	case *upstream.Entry:
+		return "serve the " + upstream.Noun(b.Type)
+	case *upstream.RemoveBody:
+		return "stop serving the " + upstream.Noun(b.Type)
 	case *oversight.JoinBody:
 		return either(b.Different, "state that two identities are different people", "state that two identities are one person")
 	}

@@ -21,6 +21,7 @@ import (
 	"github.com/creto-systems/creto/ledger/level"
 	meterkind "github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/authz"
 	"github.com/creto-systems/creto/nhi/authz/roles"
 	"github.com/creto-systems/creto/nhi/callerteam"
 	"github.com/creto-systems/creto/nhi/canon"
@@ -74,6 +75,39 @@ func TestSecondNameOfAProtectedServerGivesAWarning(t *testing.T) {
 	wantTexts(t, "another address", w.review(server("wiki", "https://wiki.example/mcp", false)).Warnings)
 	wantTexts(t, "the same address", w.review(server("billing", "https://pay.example/mcp", false)).Warnings,
 		"Calls of the MCP server billing will reach https://pay.example/mcp without a second person, which those of payments need.")
+}
+
+func TestOnlyAServerWithoutTheSecondPersonWeakens(t *testing.T) {
+	w := newTenant(t, level.Supported)
+	server := func(name, address string, second bool) change.Event {
+		return w.event(upstream.KindSet, &upstream.Entry{Type: upstream.MCPServer, Name: name, Address: address, SecondPerson: second})
+	}
+	policy := func(name, condition string) change.Event {
+		soft := fmt.Sprintf(`@id("setup-mcp-%s") @oversight("tools") forbid (principal, action in Action::"mcp.%[1]s", resource)%s;`, name, condition)
+		chains, err := oversight.EncodeChains([]oversight.Chain{{
+			Name: "tools", MinAssurance: oversight.AssuranceSession,
+			Steps: []oversight.Step{{Eligible: []nhi.ID{idOf("ada")}, Approve: 1, Deny: 1, Timeout: int64(time.Hour)}},
+		}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return w.event(oversight.Publish, &oversight.PublishBody{Hard: authz.DefaultHard, Soft: soft, Chains: chains})
+	}
+	const address = "https://pay.example/mcp"
+	w.commit(policy("billing", ""), server("billing", address, true))
+	remove := w.event(upstream.KindRemove, &upstream.RemoveBody{Type: upstream.MCPServer, Name: "billing"})
+	const dropsRule = "published a policy; removed the rule setup-mcp-billing; added the rule setup-mcp-payments"
+	const bypasses = "set the MCP server pay2 to " + address + "/, with approvals left to the policy, " +
+		"although that address has needed a second person under the name billing"
+
+	wantTexts(t, "a rename", weakenings(w.review(remove, policy("payments", ""), server("payments", address, true))))
+	wantTexts(t, "the old name stays", weakenings(w.review(policy("payments", ""), server("payments", address, true))), dropsRule)
+	wantTexts(t, "a narrower rule", weakenings(w.review(remove, policy("payments", " when { context has amount }"))), dropsRule)
+	wantTexts(t, "another address", weakenings(w.review(server("wiki", "https://wiki.example/mcp", false))))
+	wantTexts(t, "a second name", weakenings(w.review(server("pay2", address+"/", false))), bypasses)
+	w.commit(remove)
+	wantTexts(t, "after the removal", weakenings(w.review(server("pay2", address+"/", false))), bypasses)
+	wantTexts(t, "summary", texts(w.review(server("wiki", address, true)).Summary), "Serve the MCP server wiki at "+address)
 }
 
 func TestLimitsShowOldAndNew(t *testing.T) {

@@ -41,12 +41,13 @@ func (q *requests) add(e *control.Entry, f *control.Facts) error {
 		return nil
 	}
 	state, known := kind.ParseState(f.State)
-	if !known {
+	voided := f.State == control.Voided
+	if !known && !voided {
 		return fmt.Errorf("the state %q is unknown", f.State)
 	}
 	r.Outcome = f.State
 	q.addDecision(r, &e.Link, f)
-	if state.Final() {
+	if voided || state.Final() {
 		r.ended = true
 		delete(q.open, r.Request)
 		q.flush(maxWaitingRows)

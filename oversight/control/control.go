@@ -45,6 +45,9 @@ const (
 // StateKinds replace an earlier setting, so a record needs them also from before its period.
 var StateKinds = []string{kind.Publish, kind.SetTeam, kind.SetApprover, KindRoles, KindSignIn, KindPerson, KindSCIMMember}
 
+// Voided is the final state of a request that a policy change has ended, from level 9.
+const Voided = "voided"
+
 // Link is one element of a chain. It has only what decides whether a record needs its Facts.
 type Link struct {
 	Index   uint64     `cbor:"1,keyasint"` // of the leaf
@@ -76,8 +79,8 @@ type Facts struct {
 
 	Operation  string       `cbor:"8,keyasint,omitempty"`
 	Resource   string       `cbor:"9,keyasint,omitempty"`
-	Parameters string       `cbor:"10,keyasint,omitempty"` // in words: what a budget request asks for, or a KindTools
-	Rules      []string     `cbor:"11,keyasint,omitempty"`
+	Parameters string       `cbor:"10,keyasint,omitempty"` // in words: what a budget request asks for, or a KindTools; see upstreamChange
+	Rules      []string     `cbor:"11,keyasint,omitempty"` // of a publication, from level 9: the MCP servers that were removed before it
 	Causes     []kind.Cause `cbor:"12,keyasint,omitempty"`
 	Votes      []Vote       `cbor:"13,keyasint,omitempty"`
 

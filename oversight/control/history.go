@@ -70,7 +70,7 @@ func (h *History) Add(l *Link, f *Facts, payload []byte) (c Change, err error) {
 		}
 		c = h.policy.changeTo(next)
 		if h.rules != nil {
-			if c, err = h.rulesChange(l, payload, c); err != nil {
+			if c, err = h.rulesChange(l, payload, f.Rules, c); err != nil {
 				return c, err
 			}
 		}
@@ -84,6 +84,8 @@ func (h *History) Add(l *Link, f *Facts, payload []byte) (c Change, err error) {
 		for _, group := range f.Groups {
 			h.teamsByGroup[group]++
 		}
+	case kindUpstreamSet:
+		c = h.upstreamChange(f)
 	case KindTools:
 		c.Text = f.Parameters
 	case KindReject:

@@ -75,7 +75,7 @@ func (c Change) With(state Change) Change {
 }
 
 // rulesChange replaces version 1's description of a publication, except that of the first.
-func (h *History) rulesChange(l *Link, payload []byte, released Change) (c Change, err error) {
+func (h *History) rulesChange(l *Link, payload []byte, removedServers []string, released Change) (c Change, err error) {
 	next, err := ParseRules(payload)
 	if err != nil {
 		return c, fmt.Errorf("policy of event %d: %w", l.Index, err)
@@ -90,7 +90,7 @@ func (h *History) rulesChange(l *Link, payload []byte, released Change) (c Chang
 		c.add("", "left no rule that asks for approval")
 	}
 	weakens := map[rules.Effect]string{rules.WeakensRule: ChangedRule, rules.WidensApprovers: WidenedApprovers}
-	for _, d := range old.Compare(next, h.name) {
+	for _, d := range old.Compare(next, h.name, removedServers...) {
 		c.add(weakens[d.Effect], "%s", d.Text)
 	}
 	return c, nil

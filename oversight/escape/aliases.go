@@ -61,16 +61,11 @@ func aliasesInLedger(q *oversight.Question, server string) (names []string) {
 	if q.View == nil {
 		return nil
 	}
-	reported := sync.OnceValue(func() string { return endpoint(q.ReportedAddress()) })
+	reported := sync.OnceValue(func() string { return upstream.Endpoint(q.ReportedAddress()) })
 	for _, e := range upstream.Read(q.View, upstream.MCPServer).Entries {
-		if e.Name != server && endpoint(e.Address) == reported() {
+		if e.Name != server && upstream.Endpoint(e.Address) == reported() {
 			names = append(names, e.Name)
 		}
 	}
 	return names
-}
-
-// endpoint removes an address's query and final slash, and the ID that tooldef can append.
-func endpoint(address string) string {
-	return strings.TrimSuffix(address[:strings.IndexAny(address+" ", "? ")], "/")
 }

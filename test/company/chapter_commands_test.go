@@ -36,7 +36,7 @@ func adminCommands(t *testing.T, c *company) {
 
 	admin.creto(t, "audit", "controls", "--out", "record")
 	wantRows(t, admin.path("record/changes.csv"), "author change",
-		`^platform-lead@example.com\|confirmed change request \d+, which config sent: .*set a limit of research to 800 `,
-		`^platform-lead@example.com\|confirmed change request \d+, which platform-lead@example.com sent: .*removed the workload by-hand`)
+		`^platform-lead@example.com\|confirmed change request \d+, which config sent(, as the first of two admins)?: .*set a limit of research to 800 `,
+		`^platform-lead@example.com\|confirmed change request \d+, which platform-lead@example.com sent(, as the first of two admins)?: .*removed the workload by-hand`)
 	admin.creto(t, "logout")
 }

@@ -86,7 +86,7 @@ func TestUnobservedSessions(t *testing.T) {
 	wantRows(t, auditor.path("record/changes.csv"), "author change",
 		`^platform-lead@example.com\|raised the budget of `+ada.team+` from .* to 900,?000.00 USD per month`,
 		`^platform-lead@example.com\|removed the budget of `+ada.team,
-		`confirmed change request \d+, which platform-lead@example.com sent: removed the budget of `+ada.team)
+		`confirmed change request \d+, which platform-lead@example.com sent(, as the first of two admins)?: removed the budget of `+ada.team)
 	wantOnlyRows(t, auditor.path("record/changes.csv"), "change", `^confirmed change request [^:]*$`)
 	t.Log(readRows(t, auditor.path("record/changes.csv"), "change"))
 	wantText(t, auditor.creto(t, "verify", "record", "--trust", "trust.txt"), "PASS", "a quorum of the nodes; "+sessions)

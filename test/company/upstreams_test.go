@@ -156,7 +156,7 @@ func (s *upstreams) confirm(t *testing.T) {
 	s.confirmSecond(t, page, reason, "payments", s.payments.URL, s.moved.URL)
 	expect.Until(t, "the hosts follow the ledger", func() bool { return s.hasStatus(t, "payments", http.StatusOK) && s.answeredBy(t, s.moved) })
 
-	s.deputy.awaitMail(t, `(?s)needs a second admin.*The change:.*Serve the provider or MCP server \W?payments`)
+	s.deputy.awaitMail(t, `(?s)needs a second admin.*The change:.*Serve the MCP server \W?payments`)
 	ben := s.people["ben"]
 	ben.signIn(t)
 	s.ada.signIn(t)
@@ -217,8 +217,9 @@ func (s *upstreams) checkChanges(t *testing.T, start time.Time) {
 	}
 	wantRows(t, s.auditor.path("record/changes.csv"), "author change",
 		`^`+address("deputy")+`\|rejected change request \d+, .* it would have set the channel mail to send mail through `+s.relay.Addr+`.*set the MCP server payments to `,
-		`confirmed change request \d+, .*; `+address("deputy")+` then rejected it`)
+		`confirmed change request \d+, .*, as the first of two admins; `+address("deputy")+` then rejected it`)
 	wantOnlyRows(t, s.auditor.path("record/changes.csv"), "change", "changed nothing")
+	wantRows(t, s.auditor.path("record/changes.csv"), "weakens change", `^\|published a policy; replaced the rule setup-mcp-payments, `)
 	t.Log(strings.Join(changes, "\n"))
 	s.auditor.write(t, "trust.txt", readFile(t, s.operator.path("cluster/trust.txt")))
 	for _, verdict := range []string{s.auditor.creto(t, "verify", "record", "--trust", "trust.txt"), s.auditor.runPythonVerifier(t, "--trust", "trust.txt", "record").stdout} {

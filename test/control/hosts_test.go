@@ -34,6 +34,8 @@ type site struct {
 	keys  map[[2]string]string // the newest key that the host must still have, by name and address
 	rows  []string             // the sentences that the record must have
 
+	guarded map[string]string // the last name that needed a second person, by address without its query
+
 	ignoresLedger bool // a fault: the host serves its file
 }
 
@@ -125,6 +127,11 @@ func (s *site) runSetup(next step) bool {
 				effect: func(ledger.EventResult) {
 					s.named[name] = e
 					approval := map[bool]string{true: "a second person for each call", false: "approvals left to the policy"}[e.secondPerson]
+					if endpoint, _, _ := strings.Cut(e.address, "?"); e.secondPerson {
+						s.guarded[endpoint] = name
+					} else if s.guarded[endpoint] != "" {
+						approval += ", although that address has needed a second person under the name " + s.guarded[endpoint]
+					}
 					s.rows = append(s.rows, fmt.Sprintf("set the MCP server %s to %s, with %s", name, e.address, approval))
 				},
 			})
@@ -219,7 +226,7 @@ func playSite(t *testing.T, steps []step, ignoresLedger bool) (played result) {
 	defer cleanups.run()
 	s := &site{
 		company: newCompany(newProduct(cleanups, level.Supported), fault{}), dir: t.TempDir(), ignoresLedger: ignoresLedger,
-		file: map[string]hostEntry{}, named: map[string]hostEntry{}, keys: map[[2]string]string{},
+		file: map[string]hostEntry{}, named: map[string]hostEntry{}, keys: map[[2]string]string{}, guarded: map[string]string{},
 	}
 	defer func() { played.end(s.run, recover()) }()
 	s.newSelector()

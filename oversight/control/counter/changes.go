@@ -27,7 +27,7 @@ func Changes(v ledger.View, kinds []string, fn func(*control.Link, *control.Fact
 	for _, index := range earlier[:end] {
 		if leaf, ok := v.Leaf(index); ok && leaf.Outcome.Code.Accepted() {
 			facts := changeFacts(v, leaf.Leaf, leaf.Event)
-			facts.OtherPrograms = false // that setting is as new as the count
+			facts.OtherPrograms, facts.Rules = false, nil // these are newer than the count
 			fn(&control.Link{Index: index, Time: leaf.Time, Kind: leaf.Kind}, facts)
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/creto-systems/creto/access/upstream"
 	"github.com/creto-systems/creto/access/workload"
 	"github.com/creto-systems/creto/ledger"
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/outbox"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter"
@@ -92,6 +93,10 @@ func requestFacts(v ledger.View, leaf *verify.Leaf, payload []byte) []linked {
 		return nil
 	}
 	f := linked{request: id, Facts: control.Facts{State: r.State.String()}}
+	timedOut := leaf.Kind == kind.Expired || leaf.Kind == kind.Lapsed
+	if timedOut && v.Active() >= level.Unobserved && unmarshal[kind.Resolution](payload).State == kind.StateCancelled {
+		f.State = control.Voided
+	}
 	for _, vote := range r.Votes {
 		f.Votes = append(f.Votes, control.Vote{Human: vote.Human, Choice: vote.Choice.String(), Assurance: vote.Assurance.String(), Standing: vote.Standing})
 	}
@@ -141,6 +146,9 @@ func changeFacts(v ledger.View, leaf *verify.Leaf, payload []byte) *control.Fact
 	switch leaf.Kind {
 	case kind.Publish:
 		f.Payload = leaf.Payload
+		if v.Active() >= level.Upstreams {
+			f.Rules = upstream.RemovedServers(v)
+		}
 	case control.KindRoles:
 		b := bodyOf[ledger.RoleSetBody](payload)
 		f.Subject = b.ID
@@ -172,6 +180,11 @@ func changeFacts(v ledger.View, leaf *verify.Leaf, payload []byte) *control.Fact
 	case request.KindAccept:
 		b := bodyOf[request.AcceptBody](payload)
 		f.Subject, f.Name = b.Sender, strconv.FormatUint(b.Request, 10)
+		if v.Active() >= level.Unobserved {
+			if r := request.Get(v, b.Request); r != nil && r.First != nil {
+				f.State = control.FirstOfTwo
+			}
+		}
 	case request.KindSettings:
 		b := bodyOf[request.SettingsBody](payload)
 		f.State, f.People = either(b.Enabled, "allowed", "forbade"), b.Proposers
@@ -181,6 +194,7 @@ func changeFacts(v ledger.View, leaf *verify.Leaf, payload []byte) *control.Fact
 	case upstream.KindSet:
 		e := bodyOf[upstream.Entry](payload)
 		f.Name, f.State = upstream.Label(e.Type, e.Name), e.Describe()
+		f.Parameters = upstream.Bypassed(v, e)
 	case upstream.KindRemove:
 		b := bodyOf[upstream.RemoveBody](payload)
 		f.Name = upstream.Label(b.Type, b.Name)

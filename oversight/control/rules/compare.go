@@ -33,18 +33,21 @@ type comparison struct {
 	name      func(nhi.ID) string
 	found     []Difference
 
+	removedServers []string
+
 	// The search among other IDs is quadratic, so it must not use the steps for rules that keep theirs.
 	sameID, otherID *prover
 }
 
 // Compare returns the changes from p to next: those of the rules, the chains and the running totals,
-// each ordered by name. It returns none for equal policies. name resolves people's IDs.
+// each ordered by name. It returns none for equal policies. name resolves people's IDs. The rule
+// of an MCP server in removedServers can move to another server, as it does in a rename.
 //
 // A change is Neutral only if that is proved. A rule that fails to evaluate denies the call, and two
 // neutral changes can end such a denial: a forbid now matches the call and asks for its approval, or
 // the permit that failed is narrowed or removed.
-func (p *Policy) Compare(next *Policy, name func(nhi.ID) string) []Difference {
-	c := &comparison{old: p, next: next, name: name, sameID: newProver(), otherID: newProver()}
+func (p *Policy) Compare(next *Policy, name func(nhi.ID) string, removedServers ...string) []Difference {
+	c := &comparison{old: p, next: next, name: name, removedServers: removedServers, sameID: newProver(), otherID: newProver()}
 	for _, old := range p.rules {
 		if kept := next.rule(old.id); kept != nil {
 			c.changedRule(old, kept)
@@ -78,12 +81,22 @@ func (c *comparison) removedRule(old *rule) {
 		c.add(Neutral, "removed the permit %s", old.id)
 		return
 	}
+	if i := slices.IndexFunc(c.next.rules, func(r *rule) bool { return c.movesToServer(old, r) }); i >= 0 {
+		c.add(Neutral, "replaced the rule %s, whose MCP server was removed, with the rule %s", old.id, c.next.rules[i].id)
+		return
+	}
 	i := slices.IndexFunc(c.next.rules, func(r *rule) bool { return c.otherID.replaces(r, old) })
 	if i < 0 {
 		c.add(WeakensRule, "removed the rule %s", old.id)
 		return
 	}
 	c.add(Neutral, "removed the rule %s, whose calls the rule %s covers", old.id, c.next.rules[i].id)
+}
+
+// movesToServer reports whether a new rule demands of an MCP server what old demanded of a removed one.
+func (c *comparison) movesToServer(old, next *rule) bool {
+	return old.server != "" && slices.Contains(c.removedServers, old.server) && next.server != "" && c.old.rule(next.id) == nil &&
+		!next.permit && next.chain == old.chain && slices.Equal(old.changedAnnotations(next), []string{"id"})
 }
 
 func (c *comparison) addedRule(r *rule) {

@@ -22,6 +22,8 @@ type rule struct {
 	annotations cedar.Annotations
 	test        ast.IsNode // the scope and the conditions
 
+	server string // the MCP server whose calls it matches, if it matches all of those and no others
+
 	actions      []string // that the scope names; none means every action
 	entities     []string // their IDs
 	keys         []string // of the context, that the conditions read
@@ -39,6 +41,12 @@ func newRule(p *cedar.Policy) *rule {
 		r.actions = []string{string(scope.Entity.ID)}
 	case ast.ScopeTypeIn:
 		r.actions = []string{string(scope.Entity.ID)}
+		_, anyPrincipal := tree.Principal.(ast.ScopeTypeAll)
+		_, anyResource := tree.Resource.(ast.ScopeTypeAll)
+		server, isMCP := strings.CutPrefix(r.actions[0], "mcp.")
+		if isMCP && !strings.Contains(server, ".") && anyPrincipal && anyResource && len(tree.Conditions) == 0 {
+			r.server = server
+		}
 	case ast.ScopeTypeInSet:
 		// PolicyToNode would turn the list into a set, which has no fixed order.
 		var list []ast.Node

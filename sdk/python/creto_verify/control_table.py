@@ -38,7 +38,7 @@ MAX_NAMES = 2_000_000
 MAX_NAME_BYTES = 128 << 20  # of all together
 
 _OPEN_STATES = ("pending", "approved", "claimed")
-_FINAL_STATES = ("denied", "expired", "cancelled", "withdrawn", "executed", "failed", "unknown", "lapsed")
+_FINAL_STATES = ("voided", "denied", "expired", "cancelled", "withdrawn", "executed", "failed", "unknown", "lapsed")
 _AFTER_APPROVAL = ("claimed", "executed", "failed", "unknown", "lapsed")
 _ORIGIN = {"client": "creto:by:", "directory": "dir:", "repository": "repo:", "branch": "head:"}
 _HIDDEN = re.compile(r"[\x00-\x1f\x7f-\x9f\u200b-\u200f\u2028-\u202e\u2060-\u2069\ufeff]")
