@@ -21,7 +21,7 @@ const maxMenuEntries = 14
 
 // menuPages are the pages that the menu or a tab must lead to, for everybody who can open them.
 var menuPages = []string{
-	"account", "activity", "agents", "approvals", "budgets", "calls", "cluster", "controls", "denials", "events", "invoices",
+	"access", "account", "activity", "agents", "approvals", "budgets", "calls", "cluster", "controls", "denials", "events", "invoices",
 	"models", "overview", "people", "policy", "prices", "record", "requests", "runs", "sandboxes", "sessions", "spend", "teams",
 	"timeline", "verify",
 }

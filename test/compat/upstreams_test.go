@@ -34,7 +34,7 @@ func TestUpgradeRecordsWhatIsServed(t *testing.T) {
 	call()
 	s.startSandboxHost("box")
 	s.run("", "setup creto.yaml --yes")
-	wantChanges("upgraded", `"a node","recorded the providers that it serves: small at `+s.mocks+`/v1"`, "recorded the MCP servers that it serves: none")
+	wantChanges("upgraded", `"a gateway","recorded the providers that it serves: small at `+s.mocks+`/v1"`, "recorded the MCP servers that it serves: none")
 	call()
 	s.host.stop()
 	stop()
