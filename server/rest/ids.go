@@ -28,7 +28,7 @@ var texts = map[string]bool{
 	"bookid": true, "buyer": true, "documents": true, "due": true, "note": true, "period": true, "seller": true, "series": true,
 	"amount": true, "currency": true, "idempotencykey": true, "limit": true, "mode": true, "reason": true,
 	"executionid": true, "fencingtoken": true, "memory": true, "operation": true, "parameters": true, "resource": true, "result": true, "run": true, "text": true,
-	"client": true, "where": true, "decision": true, "rule": true,
+	"client": true, "leaving": true, "where": true, "decision": true, "rule": true,
 	"command": true, "directory": true, "isolation": true, "network": true, "path": true, "processid": true, "secrets": true, "template": true,
 	"action": true, "digest": true, "image": true, "provenancebuilder": true, "uploadid": true, "dependsonsuite": true,
 	"callid": true, "conversation": true, "groupvalues": true, "newidempotencykey": true, "operations": true, "session": true,

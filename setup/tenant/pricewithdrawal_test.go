@@ -12,7 +12,6 @@ import (
 func TestRemovingAPricedProviderProposesNothing(t *testing.T) {
 	lane.Integration(t)
 	r := newRuleRig(t, "", "")
-	r.edit("two_admins: true\n", "")
 	r.ada.approvePrices()
 	const priced = "{name: own, url: 'http://127.0.0.1:2', model: oak-5, price: {input: 3, output: 15}}, "
 	add := func() {
