@@ -306,7 +306,7 @@ func (s *quarter) upgrade(t *testing.T) {
 
 func (s *quarter) withoutRule(t *testing.T) {
 	w := s.first
-	w.edit(t, "two_admins: true", "two_admins: false")
+	w.edit(t, "admins: [", withoutRule+"admins: [")
 	_, page := s.run(t, w, 1)
 	s.second.admin.second(t, page)
 	s.wantMatch(t, w)
