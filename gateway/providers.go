@@ -177,7 +177,7 @@ func (b *book) listsAsSelfHosted(model string) bool {
 			return false
 		}
 		if provider, rest, _ := strings.Cut(name, "/"); rest == model {
-			listed, sold = true, sold || b.isVendor(provider)
+			listed, sold = true, sold || IsKnownProvider(provider) || IsPlatform(provider)
 		}
 	}
 	if !listed || !sold {
@@ -185,16 +185,6 @@ func (b *book) listsAsSelfHosted(model string) bool {
 	}
 	rate, err := money.UnitPrice(b.Book, kind.TokensInput, map[string]string{kind.DimModel: model})
 	return err == nil && rate.Sign() == 0
-}
-
-// isVendor reports whether the gateway or the book's price list knows a prefix of model names.
-func (b *book) isVendor(prefix string) bool {
-	for _, prefixes := range b.ModelTable.Providers {
-		if slices.Contains(prefixes, prefix) {
-			return true
-		}
-	}
-	return IsKnownProvider(prefix) || IsPlatform(prefix)
 }
 
 // servers removes the members without a model that would only receive the prompt. With

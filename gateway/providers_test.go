@@ -118,6 +118,7 @@ func TestRemovedSelfHostedModelReachesNoOtherProvider(t *testing.T) {
 	}{
 		{"gpus/own", "0", http.StatusNotFound},
 		{"gpus/own", "0.000001", http.StatusNotFound},
+		{"cohere/own", "0.000001", http.StatusNotFound}, // setup allows this name for a provider with a price
 		{"groq/own", "0", http.StatusNotFound},
 		{"groq/own", "0.000001", http.StatusOK},
 		{"own", "0", http.StatusOK},
