@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/creto-systems/creto/billing/invoicing"
 	"github.com/creto-systems/creto/billing/modelprice"
@@ -163,7 +164,9 @@ func (t *pricePlanner) publishPrices(ctx context.Context, item *planItem, book *
 
 // withdrawPrices replaces the proposal that waits with one that has no text, which nobody is asked to approve.
 func (t *pricePlanner) withdrawPrices(ctx context.Context, unchanged *price.Book) error {
-	body, err := invoicing.BookBody(unchanged)
+	marker := *unchanged
+	marker.Effective = marker.Effective.Add(time.Second) // the version in force can be from this second
+	body, err := invoicing.BookBody(&marker)
 	if err == nil {
 		_, err = invoicing.SignBook(ctx, t.authority, kind.BookPropose, body)
 	}
