@@ -263,9 +263,9 @@ func (f *faults) failProvider() {
 	for _, script := range []provider.Script{{Status: http.StatusTooManyRequests}, {Status: http.StatusInternalServerError}, {Fail: "drop"}} {
 		f.provider.SetScript(script)
 		countCalls := func() int { return len(slices.DeleteFunc(f.provider.Bill().Calls, isProbe)) }
-		before := countCalls()
-		// One call of each worker may have read the previous script.
-		waitFor(f.t, "a failed call", func() bool { return countCalls() > before+len(f.workers) })
+		requests, calls := f.provider.Bill().Requests, countCalls()
+		// One call of each worker may have read the previous script. After a few failures, only probes arrive.
+		waitFor(f.t, "a failed call", func() bool { return f.provider.Bill().Requests > requests+len(f.workers) && countCalls() > calls })
 		f.provider.SetScript(provider.Script{})
 		f.await(f.workers, modelCall)
 	}
