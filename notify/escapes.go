@@ -93,7 +93,7 @@ func (m *controlMail) findings() (escapes, gaps findingList, _ error) {
 		escapes.add(&row.Link, f.Person, func() string {
 			text := fmt.Sprintf("%s: %s. Rules: %s. Cause: %s", caller(f.Person, f.Agent), f.Operation, strings.Join(f.Rules, ", "), f.Cause)
 			if f.Cause == control.PushUnobserved {
-				text += ". No approval is known to cover what the push moved. If escapes.csv derives the command from the reflog, it is unknown who pushed"
+				text += ". No approval is known to cover what the push moved"
 			}
 			return text
 		})

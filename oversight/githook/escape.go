@@ -37,7 +37,7 @@ func (t *Trace) EscapeCommand(note string) string {
 
 func (t *Trace) equivalentCommand() (command, source string) {
 	if t.isLogged() {
-		return t.Command(), "derived from the reflog, which shows a push from this repository during the agent's call, but not who ran it or how"
+		return t.Command(), "derived from the reflog, which shows a push from this repository during the agent's call; the command cleared its environment, or git did not have the owner's identity"
 	}
 	a := t.arguments()
 	var commands, keys []string

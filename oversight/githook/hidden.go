@@ -35,9 +35,17 @@ func HidesPush(command string, dirs ...string) bool {
 	return s.script(command, false)
 }
 
+// clearsVariables is HidesPush, except that "env -i" or "unset" counts before any program, because that
+// program can push.
+func clearsVariables(command string, dirs []string) bool {
+	s := &scriptSearch{dirs: dirs}
+	return s.script(command, false) || s.cleared
+}
+
 type scriptSearch struct {
 	dirs    []string
 	scripts int
+	cleared bool // a script has removed the variables without changing the user
 }
 
 // script searches a script's text. hidden is true if it already runs without the variables.
@@ -53,11 +61,13 @@ func (s *scriptSearch) script(text string, hidden bool) (found bool) {
 	syntax.Walk(file, func(n syntax.Node) bool {
 		switch n := n.(type) {
 		case *syntax.DeclClause:
-			hidden = hidden || slices.ContainsFunc(n.Args, dropsVariables)
+			drops := slices.ContainsFunc(n.Args, dropsVariables)
+			hidden, s.cleared = hidden || drops, s.cleared || drops
 		case *syntax.CallExpr:
 			words, _ := callWords(n)
 			drops := slices.ContainsFunc(n.Assigns, dropsVariables)
-			hidden = hidden || len(words) == 0 && drops || len(words) > 0 && words[0] == "unset" && slices.ContainsFunc(words, isSessionVariable)
+			unsets := len(words) > 0 && words[0] == "unset" && slices.ContainsFunc(words, isSessionVariable)
+			hidden, s.cleared = hidden || len(words) == 0 && drops || unsets, s.cleared || drops || unsets
 			found = found || s.call(words, hidden || drops)
 		}
 		return !found
@@ -83,7 +93,7 @@ func (s *scriptSearch) call(words []string, hidden bool) bool {
 		case slices.Contains(shells, program):
 			afterPrefix, afterEnv, afterShell = true, false, true
 		case afterEnv && (word == "-" || word == "--ignore-environment" || strings.HasPrefix(word, "-i") || isSessionVariable(word)):
-			hidden = true
+			hidden, s.cleared = true, true
 		case !afterPrefix:
 			return strings.Contains(word, "/") && s.file(word, false, hidden)
 		case afterShell && strings.HasPrefix(words[i-1], "-") && strings.HasSuffix(words[i-1], "c"):

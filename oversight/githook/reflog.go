@@ -36,6 +36,7 @@ const (
 type loggedPush struct {
 	name     string // REMOTE/BRANCH
 	old, new string
+	email    string    // of the identity that git had, in angle brackets
 	time     time.Time // in whole seconds, unless it is the ref's last entry
 }
 
@@ -108,7 +109,7 @@ func readReflog(commonDir, name string, since time.Time) (pushes []loggedPush) {
 		}
 		seconds, _ := strconv.ParseInt(f[len(f)-2], 10, 64) // anything else is old
 		if seconds > since.Unix() || seconds == since.Unix() && i == len(lines)-1 {
-			p := loggedPush{name, f[0], f[1], time.Unix(seconds, 0)}
+			p := loggedPush{name, f[0], f[1], f[len(f)-3], time.Unix(seconds, 0)}
 			if info, err := os.Stat(file); err == nil && i == len(lines)-1 {
 				p.refineTime(info.ModTime())
 			}
@@ -129,19 +130,19 @@ func (p *loggedPush) refineTime(written time.Time) {
 // last changed at written.
 func askReflogs(ctx context.Context, commonDir string, since, written time.Time) (pushes []loggedPush) {
 	r, gitDir := repository{ctx, commonDir}, "--git-dir="+commonDir
-	log, _ := r.git(gitDir, "log", "--walk-reflogs", "--remotes", "--no-show-signature", "--date=unix", "--format=%gD %H %gs")
+	log, _ := r.git(gitDir, "log", "--walk-reflogs", "--remotes", "--no-show-signature", "--date=unix", "--format=%gD %H <%ge> %gs")
 	entries := map[string]int{} // the newest comes first
 	for line := range strings.Lines(log) {
-		f := strings.SplitN(strings.TrimSpace(line), " ", 3) // REF@{SECONDS} NEW MESSAGE
+		f := strings.SplitN(strings.TrimSpace(line), " ", 4) // REF@{SECONDS} NEW EMAIL MESSAGE
 		ref, date, _ := strings.Cut(f[0], "@{")
 		name := strings.TrimPrefix(ref, "refs/remotes/")
 		entries[name]++
 		seconds, _ := strconv.ParseInt(strings.TrimSuffix(date, "}"), 10, 64) // anything else is old
-		if len(f) < 3 || f[2] != "update by push" || seconds < since.Unix() || seconds == since.Unix() && entries[name] > 1 {
+		if len(f) < 4 || f[3] != "update by push" || seconds < since.Unix() || seconds == since.Unix() && entries[name] > 1 {
 			continue
 		}
 		old, _ := r.git(gitDir, "rev-parse", "--verify", "--quiet", fmt.Sprintf("refs/remotes/%s@{%d}", name, entries[name]))
-		p := loggedPush{name, cmp.Or(old, strings.Repeat("0", len(f[1]))), f[1], time.Unix(seconds, 0)}
+		p := loggedPush{name, cmp.Or(old, strings.Repeat("0", len(f[1]))), f[1], f[2], time.Unix(seconds, 0)}
 		if entries[name] == 1 {
 			p.refineTime(written)
 		}
@@ -211,10 +212,13 @@ func (t *Trace) loggedUpdates(ctx context.Context) (updates []loggedPush) {
 	return updates
 }
 
-// FindLoggedPushes looks for pushes since a time that no session knows, in the session's projects and in the
-// repositories of dirs. It leaves a trace of each destructive one for EndedPushes. It reports whether it found
-// any push to a host: the others can be destructive too, because the ref can have moved since the last fetch.
-func (s Session) FindLoggedPushes(ctx context.Context, stateDir string, since time.Time, dirs ...string) (found bool, failures error) {
+// FindLoggedPushes looks for pushes since the start of a shell command that no session knows, in the session's
+// projects and in the repositories of dirs. It reports whether it found any push to a host. Each of them can be
+// destructive, because the ref can have moved since the last fetch.
+//
+// It leaves a trace for EndedPushes of each one that is known to be destructive, unless nothing suggests that the
+// command made it: the owner's push from another terminal has no session's variables either.
+func (s Session) FindLoggedPushes(ctx context.Context, stateDir, command string, since time.Time, dirs ...string) (found bool, failures error) {
 	var searched []string
 	for _, dir := range append(dirs, s.projects()...) {
 		root := origin.FindCheckout(dir).Root
@@ -227,7 +231,8 @@ func (s Session) FindLoggedPushes(ctx context.Context, stateDir string, since ti
 			if s.isMarked(stateDir, p) {
 				continue
 			}
-			toHost, err := s.traceLoggedPush(repository{ctx, root}, p)
+			r := repository{ctx, root}
+			toHost, err := s.traceLoggedPush(r, p, clearsVariables(command, dirs) || r.isOtherIdentity(p.email))
 			if found, failures = found || toHost, errors.Join(failures, err); err == nil {
 				s.mark(stateDir, p)
 			}
@@ -236,8 +241,15 @@ func (s Session) FindLoggedPushes(ctx context.Context, stateDir string, since ti
 	return found, failures
 }
 
-// traceLoggedPush writes the trace of the command that makes a push, if the push is destructive.
-func (s Session) traceLoggedPush(r repository, logged loggedPush) (toHost bool, _ error) {
+// isOtherIdentity reports whether an address differs from the owner's, as it does if git ran without their home
+// directory.
+func (r repository) isOtherIdentity(email string) bool {
+	owner, known := r.git("var", "GIT_COMMITTER_IDENT")
+	return known && !strings.Contains(owner, email)
+}
+
+// traceLoggedPush writes the trace of the command that makes a push, if the push is the agent's and destructive.
+func (s Session) traceLoggedPush(r repository, logged loggedPush, byAgent bool) (toHost bool, _ error) {
 	names, _ := r.git("remote")
 	p, ref := new(Push), ""
 	for _, name := range strings.Fields(names) {
@@ -252,7 +264,7 @@ func (s Session) traceLoggedPush(r repository, logged loggedPush) (toHost bool, 
 	if !s.hasHost(r, urls) {
 		return false, nil
 	}
-	if r.describe(p, []runspec.Update{{Ref: ref, Old: logged.old, New: logged.new}}); !p.Destructive() {
+	if r.describe(p, []runspec.Update{{Ref: ref, Old: logged.old, New: logged.new}}); !byAgent || !p.Destructive() {
 		return true, nil
 	}
 	text := "dir " + r.dir + "\narg " + strings.Join(p.words(), "\narg ") + "\n"

@@ -20,6 +20,9 @@ func TestReftableShowsPushes(t *testing.T) {
 		var got []string
 		for _, p := range pushes {
 			got = append(got, p.name+" "+p.old+" "+p.new)
+			if p.email != "<test@example.com>" {
+				t.Errorf("got the address %q, want the pusher's", p.email)
+			}
 		}
 		if slices.Sort(got); !slices.Equal(got, want) {
 			t.Errorf("got %q, want %q", got, want)

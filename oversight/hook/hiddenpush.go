@@ -23,13 +23,13 @@ func commandDirs(e *event) []string {
 	return dirs
 }
 
-// recordLoggedPushes records the pushes during a shell command that only a reflog shows. A destructive one
-// is an escape, and any one makes the session count as not observed. Call it after RecordPushes.
+// recordLoggedPushes records the pushes during a shell command that only a reflog shows. Any one makes the
+// session count as not observed, and the agent's destructive one is an escape. Call it after RecordPushes.
 func (h *Hook) recordLoggedPushes(ctx context.Context, s githook.Session, e *event) error {
 	if e.started.IsZero() || !s.Ready() {
 		return nil // checkGitHook has recorded a session without git's hook
 	}
-	found, err := s.FindLoggedPushes(ctx, h.StateDir, e.started, commandDirs(e)...)
+	found, err := s.FindLoggedPushes(ctx, h.StateDir, e.command(), e.started, commandDirs(e)...)
 	if !found || err != nil {
 		return err
 	}

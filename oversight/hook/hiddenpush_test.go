@@ -14,9 +14,14 @@ import (
 // cleared runs git without the session's variables, in a way that no script's text shows.
 const cleared = `run="env -i PATH=/usr/bin:/bin git"; $run `
 
+// owner runs git as in the owner's own terminal: with their identity, and without the session's variables.
+const owner = `env -i PATH=/usr/bin:/bin GIT_COMMITTER_EMAIL=test@example.com git `
+
 // newDivergedProject returns a project whose commit replaces that of a remote behind a stand-in for ssh.
 func newDivergedProject(t *testing.T) (p *project, from, to string) {
 	p = newProject(t, "approved")
+	t.Setenv("GIT_COMMITTER_NAME", "test")
+	t.Setenv("GIT_COMMITTER_EMAIL", "test@example.com")
 	ids := strings.Fields(p.shell(t, `git init -q --bare shop.git && git remote set-url origin git.example.com:shop.git && git remote add local ./shop.git
 		git config ssh.variant simple && git config core.sshCommand "sh -c 'unset GIT_CONFIG_PARAMETERS; eval \"\$2\"' ssh"
 		git push -qu --no-verify origin main && git push -q --no-verify origin main:team/topic && git fetch -q local && git rev-parse HEAD
@@ -54,6 +59,8 @@ func TestPushWithoutTheSessionsVariables(t *testing.T) {
 		{cleared + "push -qf --no-verify", "git push --force-with-lease=refs/heads/main:OLD origin NEW:refs/heads/main # derived from the reflog", true},
 		{cleared + "push -q origin +HEAD:team/topic", "origin NEW:refs/heads/team/topic", true},
 		{"git push -q local HEAD:backup; " + cleared + "push -qf", "origin NEW:refs/heads/main", true},
+		{owner + "push -qf", "origin NEW:refs/heads/main", true},
+		{"git config alias.up 'push -qf'; " + owner + "up", "origin NEW:refs/heads/main", true},
 		{cleared + "push -q origin HEAD:new", "", true},
 		{"env -i PATH=/usr/bin:/bin git push -q origin :team/topic", "", true},
 		{cleared + "push -qf local main", "", false},
@@ -102,6 +109,16 @@ func TestPushesOfOthersAreNoEscapes(t *testing.T) {
 	})
 	if len(escapes)+len(p.cluster.gaps) > 0 {
 		t.Errorf("got the escapes %q and the gaps %q, want none", escapes, p.cluster.gaps)
+	}
+}
+
+func TestOwnersForcePushDuringACommandIsNoEscape(t *testing.T) {
+	for _, command := range []string{"true", "env CI=1 git status", "false && sudo make install; true"} {
+		p, _, _ := newDivergedProject(t)
+		escapes := p.call(t, command, func() { p.shell(t, "sleep 0.05; "+owner+"push -qf") })
+		if len(escapes) > 0 || !slices.Equal(p.cluster.gaps, []string{gap.GitHookMissing}) {
+			t.Errorf("%s: got the escapes %q and the gaps %q, want only a gap", command, escapes, p.cluster.gaps)
+		}
 	}
 }
 

@@ -124,7 +124,7 @@ func TestHiddenPushes(t *testing.T) {
 	run(`env -i PATH=/usr/bin:/bin GIT_SSH_VARIANT=simple GIT_SSH_COMMAND="$GIT_SSH_COMMAND" git pf --no-verify`)
 	wantRemote("Cleared")
 	cleared := "git push --force-with-lease=refs/heads/main:" + replaced + " origin " + shell(nil, "git rev-parse HEAD") + ":refs/heads/main" +
-		" # derived from the reflog, which shows a push from this repository during the agent's call, but not who ran it or how"
+		" # derived from the reflog, which shows a push from this repository during the agent's call; the command cleared its environment, or git did not have the owner's identity"
 
 	// A process of an earlier run is still alive.
 	ended := ada.startClaude(t)
