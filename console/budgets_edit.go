@@ -92,7 +92,7 @@ func (c budgetPages) planBudget(r *request, p *proposal, row budgetindex.Row) (n
 	case action == "add" && isOwn:
 		return "", fmt.Errorf("this account already has a budget of %s %s; change or remove that one, or choose another period",
 			stored.Format(stored.Quota.Limit), budgetView{stored}.Per())
-	case !sets && !isOwn:
+	case !sets && !isOwn && (action != "raise" || stored == nil):
 		return "", fmt.Errorf("this account has no budget of its own in %s %s; reload the page", currency, per)
 	case action == "remove":
 		return "Budget removed.", budgetedit.Remove(r.Context(), p, row.Account, meter, field("period"), field("reason"))

@@ -66,9 +66,9 @@ func (r budgetRow) RefusedBy(position int) bool {
 	return false
 }
 
-// HasOwnBudget reports whether the row is an account with a budget that can be raised.
-func (r budgetRow) HasOwnBudget() bool {
-	return r.Link.IsZero() && slices.ContainsFunc(r.Budgets, func(b budgetindex.Budget) bool { return !b.FromAbove })
+// IsRaisable reports whether the row is an account with a budget that can be raised.
+func (r budgetRow) IsRaisable() bool {
+	return r.Link.IsZero() && len(r.Budgets) > 0
 }
 
 // MoneyFirst returns the money budgets, and then the other quotas.

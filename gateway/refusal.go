@@ -1,7 +1,6 @@
 package gateway
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -24,7 +23,6 @@ import (
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/money"
 	"github.com/creto-systems/creto/nhi/authz"
-	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	creto "github.com/creto-systems/creto/sdk/go"
 )
 
@@ -223,24 +221,10 @@ func (g *Gateway) exhausted(ctx context.Context, r *kind.Refusal, now time.Time,
 		if r.ResetsAt != 0 {
 			fmt.Fprintf(&message, " It resets at %s.", details["resets_at"])
 		}
-		if isMoney && r.Link.IsZero() && c.customer == "" && isDefault(ctx, g, r) { // nobody can request more of a default
-			advice = "ask a tenant admin to run `" + raiseCommand(r) + "`"
-		}
 		e = permanent(http.StatusBadRequest, code, "%s %s %s.", &message, remedy(), advice)
 	}
 	e.Details = details
 	return e
-}
-
-// isDefault reports whether the limit that refused is known to be the default of the account above.
-func isDefault(ctx context.Context, g *Gateway, r *kind.Refusal) bool {
-	ctx, cancel := context.WithTimeout(ctx, g.config.Wait)
-	defer cancel()
-	account := cmp.Or(r.Account, g.tenant)
-	resp, err := cretov1.NewMeterServiceClient(g.client).GetQuota(ctx, &cretov1.GetQuotaRequest{Tenant: g.tenant[:], Account: account[:], Meter: r.Meter})
-	return err == nil && slices.ContainsFunc(resp.GetCounters(), func(c *cretov1.Counter) bool {
-		return bytes.Equal(c.GetAccount(), account[:]) && c.GetPeriod() == r.Period.Span(r.Last) && c.GetFromAbove()
-	})
 }
 
 // raiseCommand returns a command that makes room for the refused call in an account's budget or quota.

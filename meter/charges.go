@@ -146,7 +146,7 @@ func (c *charges) list(meter string, dst []int) ([]int, *Refusal) {
 			q := &qs[j]
 			own.add(q.Period)
 			if q.Each != nil && i > 0 && !below.has(q.Period) {
-				each := q.each()
+				each := q.defaultFor(c.v, c.path[i-1], meter)
 				k, r := c.charge(c.path[i-1], meter, &each)
 				if r != nil {
 					return nil, r

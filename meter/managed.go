@@ -42,12 +42,12 @@ func RemoveUnchangedQuota(v ledger.View, b *kind.QuotaBody) []ledger.Write {
 
 // KeepRaises returns the writes that give the quota of b the raises that it had in an earlier view.
 func KeepRaises(v, before ledger.View, b *kind.QuotaBody) []ledger.Write {
-	old, i, missing := quotaAt(before, b.Account, b.Meter, b.Period)
+	old := (&charges{v: before}).quotaOf(b.Account, b.Meter, b.Period)
 	qs, j, removed := quotaAt(v, b.Account, b.Meter, b.Period)
-	if missing != nil || removed != nil || len(old[i].Raises) == 0 || old[i].limitAt(0)-old[i].Limit > kind.MaxAmount-qs[j].Limit {
+	if old == nil || removed != nil || len(old.Raises) == 0 || old.limitAt(0)-old.Limit > kind.MaxAmount-qs[j].Limit {
 		return nil
 	}
-	qs[j].Raises = old[i].Raises
+	qs[j].Raises = old.Raises
 	return []ledger.Write{{Table: TableQuota, Key: quotaKey(b.Account, b.Meter), Value: quotaRow(qs)}}
 }
 

@@ -117,7 +117,7 @@ func (m *Meter) QueryQuota(v ledger.View, account nhi.ID, meter string, link nhi
 			for _, q := range qs {
 				set.add(q.Period)
 				if q.Each != nil && i > 0 && !below[name].has(q.Period) {
-					err = quota(c.path[i-1], name, q.each(), true)
+					err = quota(c.path[i-1], name, q.defaultFor(v, c.path[i-1], name), true)
 				}
 				if err == nil {
 					err = quota(id, name, q, false)

@@ -36,13 +36,6 @@ type Quota struct {
 	Shares   []Share
 }
 
-// each is the quota that an account right below has by this one.
-func (q *Quota) each() Quota {
-	of := *q
-	of.Limit, of.Each, of.Raises, of.Credited, of.Shares = *q.Each, nil, nil, false, nil
-	return of
-}
-
 // modeAt is the mode in force: Observe ends at its date.
 func (q *Quota) modeAt(at int64) kind.Mode {
 	if q.Mode == kind.Observe && q.Until != 0 && at >= q.Until {
@@ -236,6 +229,7 @@ func (m *Meter) setQuota(v ledger.View, at ledger.Stamp, by nhi.ID, b *kind.Quot
 		}
 		qs[i] = q
 	} else {
+		begun = endDefaultRaises(v, defaultRaisesKey(b.Account, b.Meter, b.Period))
 		qs = append(qs, Quota{})
 		copy(qs[i+1:], qs[i:])
 		qs[i] = q
@@ -294,7 +288,7 @@ func (c *charges) quotaOf(account nhi.ID, meter string, p kind.Period) *Quota {
 	if q == nil || q.Each == nil {
 		return nil
 	}
-	*q = q.each()
+	*q = q.defaultFor(c.v, account, meter)
 	return q
 }
 

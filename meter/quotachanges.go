@@ -15,10 +15,17 @@ type QuotaChange struct {
 	After   *Quota // nil if the writes remove it
 }
 
-// QuotaChanges returns the quotas in the rows that some writes replace, in the order of the writes.
+// WritesQuota reports whether a write can be one of the [QuotaChanges].
+func WritesQuota(w ledger.Write) bool { return w.Table == TableQuota || raisesDefault(w) }
+
+// QuotaChanges returns the quotas in the rows that some writes replace, and the defaults that they raise,
+// in the order of the writes.
 // The view must not show the writes yet.
 func QuotaChanges(v ledger.View, writes []ledger.Write) (changes []QuotaChange) {
 	for i, w := range writes {
+		if raisesDefault(w) {
+			changes = append(changes, defaultChange(v, w)...)
+		}
 		replaces := func(later ledger.Write) bool { return later.Table == TableQuota && slices.Equal(later.Key, w.Key) }
 		if w.Table != TableQuota || slices.ContainsFunc(writes[i+1:], replaces) {
 			continue

@@ -75,7 +75,7 @@ func endRaises(v ledger.View, account nhi.ID) (writes []ledger.Write) {
 		}
 		return true
 	})
-	return writes
+	return append(writes, endDefaultRaises(v, defaultRaisesPrefix(account))...)
 }
 
 func (m *Meter) decideRaise(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.Decision {
@@ -93,14 +93,23 @@ func (m *Meter) decideRaise(v ledger.View, ev *ledger.Event, at ledger.Stamp) le
 	return ledger.Decision{Detail: canon.MustMarshal(kind.Raised{Limit: limit, Until: b.Until}), Writes: []ledger.Write{write}}
 }
 
-// Raise raises a quota and returns the limit in force. It is a pure function, made for handlers of other domains too: the
+// Raise raises an account's quota, or the default that it has, and returns the limit in force. It is a pure function, made for handlers of other domains too: the
 // caller's decision carries the write, and the caller has made sure that whoever is behind it may.
 func (m *Meter) Raise(v ledger.View, at ledger.Stamp, account nhi.ID, meter string, p kind.Period, add Raise) (ledger.Write, uint64, *Refusal) {
-	qs, i, refused := quotaAt(v, account, meter, p)
-	if refused != nil {
-		return ledger.Write{}, 0, refused
+	qs, i, missing := quotaAt(v, account, meter, p)
+	if missing == nil {
+		refused := qs[i].addRaise(v, at, add)
+		return ledger.Write{Table: TableQuota, Key: quotaKey(account, meter), Value: quotaRow(qs)}, qs[i].limitAt(at.Time), refused
 	}
-	q := &qs[i]
+	inherited := (&charges{v: v}).quotaOf(account, meter, p)
+	if inherited == nil || v.Active() < level.ModelBudgets {
+		return ledger.Write{}, 0, missing
+	}
+	refused := inherited.addRaise(v, at, add)
+	return writeDefaultRaises(account, meter, inherited), inherited.limitAt(at.Time), refused
+}
+
+func (q *Quota) addRaise(v ledger.View, at ledger.Stamp, add Raise) *Refusal {
 	q.Raises = slices.DeleteFunc(q.Raises, func(r Raise) bool { return at.Time >= r.Until })
 	// A period can have many approved raises that end with it. Beyond MaxRaises, they are combined.
 	if j := slices.IndexFunc(q.Raises, func(r Raise) bool { return r.Until == add.Until }); j >= 0 &&
@@ -110,12 +119,12 @@ func (m *Meter) Raise(v ledger.View, at ledger.Stamp, account nhi.ID, meter stri
 	}
 	switch limit := q.limitAt(at.Time); {
 	case add.Until <= at.Time || add.Until-at.Time > int64(kind.MaxRaiseTime):
-		return ledger.Write{}, 0, refusal(verify.OutcomeInvalid, "the raise would end in the past, or more than 90 days from now")
+		return refusal(verify.OutcomeInvalid, "the raise would end in the past, or more than 90 days from now")
 	case len(q.Raises) >= MaxRaises:
-		return ledger.Write{}, 0, refusal(verify.OutcomeLimit, "the quota has four raises already: wait until one ends, or set the limit")
+		return refusal(verify.OutcomeLimit, "the quota has four raises already: wait until one ends, or set the limit")
 	case add.By > kind.MaxAmount-limit:
-		return ledger.Write{}, 0, refusal(verify.OutcomeOverflow, "the limit would reach 2^63")
+		return refusal(verify.OutcomeOverflow, "the limit would reach 2^63")
 	}
 	q.Raises = append(q.Raises, add)
-	return ledger.Write{Table: TableQuota, Key: quotaKey(account, meter), Value: quotaRow(qs)}, q.limitAt(at.Time), nil
+	return nil
 }

@@ -34,6 +34,8 @@ const (
 	levelStanding = 's'
 	// When a quota started with the earlier usage of its period.
 	levelRecount = 'r'
+	// The raises of a limit that an account has from its parent's default.
+	levelDefaultRaises = 'd'
 )
 
 // The first byte of every value of the meter's tables is its version. A row that says nothing which feature level 1 does not

@@ -40,7 +40,7 @@ func (n *notice) describeBlocked(state *approvalapi.State, e *endpoint, url stri
 	if !r.Link.IsZero() {
 		name = "the " + b.Noun() + " of a delegation"
 	}
-	mayAsk := r.Link.IsZero() && !limit.FromAbove
+	mayAsk := r.Link.IsZero()
 	var advice string
 	if call.ToManagers {
 		n.people = managersOf(state, r.Account, call.Person, len(e.Settings.To) > 0)
@@ -52,13 +52,9 @@ func (n *notice) describeBlocked(state *approvalapi.State, e *endpoint, url stri
 	} else {
 		n.people = reachable(state, n.Message.To)
 		n.subject = "You are blocked by " + name
-		switch {
-		case mayAsk:
+		advice = "Give the agent a new delegation with a higher limit."
+		if mayAsk {
 			advice = "To ask for more, choose Request more in the console, or run: creto budget request +AMOUNT" + money.ModelFlag(r.Meter)
-		case r.Link.IsZero():
-			advice = "Ask a tenant admin to raise the limit."
-		default:
-			advice = "Give the agent a new delegation with a higher limit."
 		}
 	}
 	n.title = "Blocked by a " + b.Noun()

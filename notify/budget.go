@@ -112,7 +112,7 @@ func (n *notice) thresholdRecipients(state *approvalapi.State, fixed bool) (peop
 		}
 		return found
 	}
-	add(owned.Owners(state.View, t.Account, state.Info.GetTimeNs()), "/budgets", c != nil && !c.FromAbove)
+	add(owned.Owners(state.View, t.Account, state.Info.GetTimeNs()), "/budgets", c != nil)
 	path, _ := meter.Path(state.View, t.Account, nil)
 	for _, team := range path {
 		if add(oversight.Managers(state.View, team), "/teams/"+team.String(), false) {

@@ -107,26 +107,6 @@ type raisedView struct {
 
 func (v raisedView) QuietID() string { return v.Index.String() }
 
-// raise submits a raise. Only an account's own quota can have one, so it first copies a default.
-func raise(ctx context.Context, env *cmdenv.Env, r *recorder, b kind.RaiseBody) error {
-	// A caller who cannot read the quota gets the ledger's answer to the raise.
-	counters, _ := limits.Read(ctx, r.actor.Client, r.actor.Tenant(), b.Account, b.Meter)
-	c := counters.Find(&kind.QuotaBody{Meter: b.Meter, Period: b.Period})
-	if !c.GetFromAbove() {
-		return budgetedit.Raise(ctx, r, b)
-	}
-	if _, err := b.Encode(); err != nil {
-		return err
-	}
-	env.Infof("warning: the account has its parent's default; it gets its own copy, which stays after the raise and does not follow the default")
-	return r.actor.Together(func() error {
-		if err := budgetedit.Set(ctx, r, limits.QuotaOf(c)); err != nil {
-			return err
-		}
-		return budgetedit.Raise(ctx, r, b)
-	})
-}
-
 func newQuotaRaiseCmd(env *cmdenv.Env) *cobra.Command {
 	var o raiseFlags
 	c := &cobra.Command{
@@ -159,7 +139,7 @@ or quota.raise on the account. Without that permission, use "creto quota request
 				}
 				b := kind.RaiseBody{Account: q.account, Meter: q.meter, Period: q.period, By: *by.stored, Until: now.Add(o.last).UnixNano(), Reason: o.reason}
 				r := recorder{actor: w}
-				if err := raise(ctx, env, &r, b); err != nil {
+				if err := budgetedit.Raise(ctx, &r, b); err != nil {
 					return invalidAsUsage(err)
 				}
 				d, err := kind.DecodeRaised(r.result.Detail)

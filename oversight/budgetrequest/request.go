@@ -140,8 +140,6 @@ func (ask *Ask) check(state *approvalapi.State) error {
 		return status.Error(codes.FailedPrecondition, "a delegation's budget cannot be raised; ask its issuer for a new delegation")
 	case !MayAsk(state, ask.Human, c.Account):
 		return status.Error(codes.PermissionDenied, "you can request more only for a budget that limits your agents, or for a team that you manage")
-	case c.FromAbove:
-		return status.Error(codes.FailedPrecondition, "this limit is the default of the account above, so it cannot be raised; ask a tenant admin to give the account its own budget")
 	case ask.By == 0:
 		return status.Error(codes.InvalidArgument, "the amount must be above 0")
 	case ask.By > maxAmount:

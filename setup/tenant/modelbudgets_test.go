@@ -2,6 +2,7 @@ package tenant
 
 import (
 	"fmt"
+	"html"
 	"net/url"
 	"regexp"
 	"strings"
@@ -137,7 +138,7 @@ func TestBudgetForms(t *testing.T) {
 	ada.see(200, request, nil, "The raise has ended")
 }
 
-func TestRefusalByADefaultBudget(t *testing.T) {
+func TestRequestForMoreOfADefaultBudget(t *testing.T) {
 	lane.Integration(t)
 	r := newTenantRig(t)
 	r.describe("ada", "{name: eng, group: eng, budget: 900USD/month, member_budget: 10USD/month}")
@@ -146,9 +147,28 @@ func TestRefusalByADefaultBudget(t *testing.T) {
 	ada.accept()
 	team := "~/budgets/" + spec.TeamAccount(r.cfg.Recovery.Tenant, "eng").String() + "/edit"
 	ada.visit(200, team, ada.prepare(team, formOf("do=add&currency=USD&amount=7&period=month&model=fake-large&each=0.01")))
-	refusal := r.spend(bob.login(200).Token, 400)
-	wantAll(t, refusal, "ask a tenant admin to run `creto budget raise ", "--model 'fake-large'")
-	if strings.Contains(refusal, "budget request") {
-		t.Errorf("a default takes no requests, but got %s", refusal)
+	token := bob.login(200).Token
+	wantAll(t, r.spend(token, 400), "creto budget request +", "--model 'fake-large'")
+
+	bob.signIn()
+	page, _ := bob.visit(200, "~/budgets", nil)
+	var form string
+	for _, link := range regexp.MustCompile(`/budgets/\w+/`).FindAllString(page, -1) {
+		if "~"+link+"edit" != team {
+			form = "~" + link + "request"
+		}
 	}
+	page, _ = bob.visit(200, form, nil)
+	budget := html.UnescapeString(regexp.MustCompile(`value="([^"]*fake[^"]*/[^"]*)"`).FindStringSubmatch(page)[1])
+	page, _ = bob.visit(200, form, url.Values{"budget": {budget}, "amount": {"2"}, "text": {"a migration"}})
+	request := "~" + regexp.MustCompile(`/approvals/\d+`).FindString(page)
+	page, _ = ada.visit(200, request, nil)
+	ada.confirm(request+"/decide", url.Values{"choice": {"approve"}, "ballot": {regexp.MustCompile(`name="ballot" value="([^"]+)"`).FindStringSubmatch(page)[1]}})
+	ada.see(200, request, nil, "The budget is raised until")
+	r.spend(token, 200)
+	r.spend(r.person("cleo", "eng").login(200).Token, 400)
+
+	edit := strings.TrimSuffix(form, "request") + "edit"
+	ada.visit(200, edit, ada.prepare(edit, formOf("do=raise&currency=USD&period=month&model=fake-large&amount=1&for=1h&reason=launch")))
+	ada.see(200, edit, nil, "This is the default of the account above", "launch")
 }

@@ -59,11 +59,10 @@ func (q *quotas) effective() map[limitID]quota {
 			if k.each == nil {
 				continue
 			}
-			k.limit, k.raises = *k.each, nil
 			for child, parent := range q.parents {
 				id := limitID{level{child, at.meter}, k.period}
 				if _, own := all[id]; parent == at.account && !own {
-					all[id] = k
+					all[id] = *q.defaultFor(k, child, at.meter)
 				}
 			}
 		}

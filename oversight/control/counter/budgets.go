@@ -19,7 +19,7 @@ import (
 
 // writesQuota is false for nearly all events, and reads no state.
 func writesQuota(v ledger.View, e ledger.Effect) bool {
-	return slices.ContainsFunc(e.Writes, func(w ledger.Write) bool { return w.Table == meter.TableQuota }) && v.Active() >= level.Unobserved
+	return slices.ContainsFunc(e.Writes, meter.WritesQuota) && v.Active() >= level.Unobserved
 }
 
 // linkBudgets links each budget of a team, or of the whole tenant, that an event removes or raises. It
