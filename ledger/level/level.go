@@ -252,5 +252,11 @@ const (
 
 	ModelBudgets    = V9 // a budget can cover a pattern of models
 	WholePeriods    = V9 // a limit counts its whole period, whenever it was set
-	PriceRejections = V9 // a proposed or scheduled price book can be rejected or withdrawn
+	PriceRejections = V9 // a proposed price book can be rejected or withdrawn
+
+	SignUps       = V9 // a workload whose entry allows it creates and changes customers, subscriptions and wallets
+	BillingLogins = V9 // a person with the billing role closes the month with a login and a passkey
+	CustomerTerms = V9 // a customer has stored discounts, tax rates and days to pay
+	CreditNotes   = V9 // a credit note states its net amount and its taxes
+	KnownMeters   = V9 // a reservation needs a meter with a definition, a price or a limit
 )

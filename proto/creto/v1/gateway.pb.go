@@ -51,7 +51,9 @@ type Usage struct {
 	External isUsage_External `protobuf_oneof:"external"`
 	// Data to store encrypted outside the log, where it can be erased. Retries are not compared by
 	// it. The CloudEvents and Lago routes store a copy of the event here.
-	Addendum      []byte `protobuf:"bytes,9,opt,name=addendum,proto3" json:"addendum,omitempty"`
+	Addendum []byte `protobuf:"bytes,9,opt,name=addendum,proto3" json:"addendum,omitempty"`
+	// Alternative to account: the ID as printed by the CLI.
+	AccountText   string `protobuf:"bytes,102,opt,name=account_text,json=accountText,proto3" json:"account_text,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -160,6 +162,13 @@ func (x *Usage) GetAddendum() []byte {
 	return nil
 }
 
+func (x *Usage) GetAccountText() string {
+	if x != nil {
+		return x.AccountText
+	}
+	return ""
+}
+
 type isUsage_External interface {
 	isUsage_External()
 }
@@ -177,9 +186,11 @@ func (*Usage_ExternalCustomer) isUsage_External() {}
 func (*Usage_ExternalSubscription) isUsage_External() {}
 
 type RecordRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Tenant        []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	Usage         []*Usage               `protobuf:"bytes,2,rep,name=usage,proto3" json:"usage,omitempty"`
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Tenant []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Usage  []*Usage               `protobuf:"bytes,2,rep,name=usage,proto3" json:"usage,omitempty"`
+	// Alternative to tenant: the ID as printed by the CLI.
+	TenantText    string `protobuf:"bytes,101,opt,name=tenant_text,json=tenantText,proto3" json:"tenant_text,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -226,6 +237,13 @@ func (x *RecordRequest) GetUsage() []*Usage {
 		return x.Usage
 	}
 	return nil
+}
+
+func (x *RecordRequest) GetTenantText() string {
+	if x != nil {
+		return x.TenantText
+	}
+	return ""
 }
 
 type GetDimensionsRequest struct {
@@ -843,7 +861,7 @@ var File_creto_v1_gateway_proto protoreflect.FileDescriptor
 
 const file_creto_v1_gateway_proto_rawDesc = "" +
 	"\n" +
-	"\x16creto/v1/gateway.proto\x12\bcreto.v1\x1a\x1bbuf/validate/validate.proto\x1a\x15creto/v1/common.proto\x1a\x14creto/v1/event.proto\"\xec\x03\n" +
+	"\x16creto/v1/gateway.proto\x12\bcreto.v1\x1a\x1bbuf/validate/validate.proto\x1a\x15creto/v1/common.proto\x1a\x14creto/v1/event.proto\"\x98\x04\n" +
 	"\x05Usage\x12\x1a\n" +
 	"\x02id\x18\x01 \x01(\tB\n" +
 	"\xbaH\ar\x05 \x01(\x80\x04R\x02id\x12>\n" +
@@ -859,15 +877,18 @@ const file_creto_v1_gateway_proto_rawDesc = "" +
 	"\xbaH\ar\x05 \x01(\x80\x04H\x00R\x10externalCustomer\x12A\n" +
 	"\x15external_subscription\x18\b \x01(\tB\n" +
 	"\xbaH\ar\x05 \x01(\x80\x04H\x00R\x14externalSubscription\x12%\n" +
-	"\baddendum\x18\t \x01(\fB\t\xbaH\x06z\x04\x18\x80\x80\x04R\baddendum\x1a7\n" +
+	"\baddendum\x18\t \x01(\fB\t\xbaH\x06z\x04\x18\x80\x80\x04R\baddendum\x12*\n" +
+	"\faccount_text\x18f \x01(\tB\a\xbaH\x04r\x02\x18\x1aR\vaccountText\x1a7\n" +
 	"\tDimsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\n" +
 	"\n" +
-	"\bexternal\"d\n" +
+	"\bexternal\"\x8e\x01\n" +
 	"\rRecordRequest\x12\x1f\n" +
 	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x122\n" +
-	"\x05usage\x18\x02 \x03(\v2\x0f.creto.v1.UsageB\v\xbaH\b\x92\x01\x05\b\x01\x10\xe8\aR\x05usage\"\xa8\x01\n" +
+	"\x05usage\x18\x02 \x03(\v2\x0f.creto.v1.UsageB\v\xbaH\b\x92\x01\x05\b\x01\x10\xe8\aR\x05usage\x12(\n" +
+	"\vtenant_text\x18e \x01(\tB\a\xbaH\x04r\x02\x18\x1aR\n" +
+	"tenantText\"\xa8\x01\n" +
 	"\x14GetDimensionsRequest\x12\x1f\n" +
 	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12 \n" +
 	"\alink_id\x18\x02 \x01(\fB\a\xbaH\x04z\x02\x18 R\x06linkId\x12&\n" +
