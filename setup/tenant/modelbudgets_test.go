@@ -170,5 +170,6 @@ func TestRequestForMoreOfADefaultBudget(t *testing.T) {
 
 	edit := strings.TrimSuffix(form, "request") + "edit"
 	ada.visit(200, edit, ada.prepare(edit, formOf("do=raise&currency=USD&period=month&model=fake-large&amount=1&for=1h&reason=launch")))
-	ada.see(200, edit, nil, "This is the default of the account above", "launch")
+	ada.see(200, edit, nil, "launch")
+	ada.see(200, edit, nil, "This is the default of the account above")
 }
