@@ -20,6 +20,7 @@ import (
 // run of setup.
 func TestAnnouncedPrices(t *testing.T) {
 	lane.E2E(t)
+	start := time.Now()
 	c := startCompany(t, size{people: len(cast), teams: 2}, func(c *company) { c.withoutKeys = true })
 	pair := &adminPair{company: c, deputy: c.newPerson("deputy", ""), auditor: c.hireInto(t, "aude", "audit")}
 	s := &quarter{upstreams: &upstreams{adminPair: pair, ada: c.people["ada"]}}
@@ -40,7 +41,8 @@ func TestAnnouncedPrices(t *testing.T) {
 	wantText(t, s.admin.change(t, "price reject "+s.admin.change(t, addBirch+"30")), "withdrawn")
 	s.deputy.wantText(t, "/prices", "No prices are waiting")
 
-	doubles := time.Now().Add(2 * time.Minute).UTC().Truncate(time.Second)
+	// The steps until then are fewer than those so far, which show how busy the machine is.
+	doubles := time.Now().Add(max(2*time.Minute, 3*time.Since(start))).UTC().Truncate(time.Second)
 	s.first.write(t, "prices.json", announceDoubling(t, readFile(t, s.first.path("prices.json")), provider.GPT, doubles))
 	output, _ := s.run(t, s.first, 1)
 	wantText(t, output, "1 changed (from "+doubles.Format(time.RFC3339)+")", "The prices are waiting")

@@ -42,7 +42,16 @@ type workstation struct {
 // TestQuarterWithoutRecoveryFile has two admins run setup with only their logins, passkeys and ssh.
 func TestQuarterWithoutRecoveryFile(t *testing.T) {
 	lane.E2E(t)
-	c := startCompany(t, size{people: len(cast), teams: 2}, trustJobs(t), func(c *company) { c.withoutKeys = true })
+	liveAQuarter(t, size{people: len(cast), teams: 2})
+}
+
+func TestQuarterInLargeCompany(t *testing.T) {
+	lane.Long(t)
+	liveAQuarter(t, size{people: 3000, teams: 185})
+}
+
+func liveAQuarter(t *testing.T, n size) {
+	c := startCompany(t, n, trustJobs(t), func(c *company) { c.withoutKeys = true })
 	pair := &adminPair{company: c, deputy: c.newPerson("deputy", ""), auditor: c.hireInto(t, "aude", "audit")}
 	s := &quarter{upstreams: &upstreams{adminPair: pair, ada: c.people["ada"]}}
 	c.operator.edit(t, "admins: [", "admins: [deputy@example.com, ")
