@@ -47,9 +47,14 @@ func (a cloudAgent) testRefusals(t *testing.T) {
 	g.callOnce(t, a.platform, "disabled")
 	rich, poor, stopped := g.createAgent(t, "rich", "1000USD/day"), g.createAgent(t, "poor", "0.005001USD/day"), g.createAgent(t, "stopped", "1000USD/day")
 	output(t, g.command("kill-switch", "set", "stopped", "--reason", "Drill"))
+	capped := g.createAgent(t, "capped", "1000USD/day")
+	for _, pattern := range []string{"claude-*", "gpt-*", "gemini-*"} {
+		output(t, g.command("budget", "set", "capped", "0.005001USD/day", "--model", pattern))
+	}
 
 	for _, c := range []struct{ code, key, model, want string }{
 		{"budget_exceeded", poor, "working", "0.005001 USD/day"},
+		{"budget_exceeded", capped, "working", "-* (0.005001 USD/day)"},
 		{"kill_switch", stopped, "working", "The ledger refused the call"},
 		{"policy_denied", rich, "forbidden", "policy refused the call"},
 		{"model_not_found", rich, "absent", "No deployment serves"},
