@@ -14,6 +14,7 @@ import (
 func hostIsReplaced(t *testing.T, c *company) {
 	o, dead, spare := c.operator, c.hosts[1], c.nextHost()
 	dead.stop(t)
+	hostWasKilled.Store(true) // the others cannot tell how a silent voter has ended
 	expect.NoError(t, os.RemoveAll(dead.path("data")))
 	if r := o.try(t, "setup", "creto.yaml"); r.code != 6 {
 		t.Fatalf("want exit code 6 while a host is down:\n%s", r)
