@@ -23,7 +23,7 @@ func TestLoginWithRoleLeavesTheAgentAlone(t *testing.T) {
 	lane.Integration(t)
 	t.Parallel()
 	fake, sh := sessiontest.Start(t), newShell(t)
-	sh.expect(t, exit.Local, "cannot have the role", "login", fake.URL, "--role", "billing")
+	sh.expect(t, exit.Local, "cannot have the role", "login", fake.URL, "--role", "developer")
 	sh.expect(t, 0, "ada-agent", "login", fake.URL)
 	agentToken := strings.TrimSpace(sh.expect(t, 0, "", "auth", "token"))
 

@@ -80,7 +80,7 @@ func (c budgetPages) listWaitingChanges(r *request) (list inboxList[waitingChang
 			if stored.First != nil {
 				forReader = stored.SecondObstacle(state.View, r.Human) == ""
 			}
-			if !forReader || r.Now >= b.Expires || changerequest.Obstacle(state.View, b) != "" {
+			if !forReader || !r.seesRequest(stored) || r.Now >= b.Expires || changerequest.Obstacle(state.View, b) != "" {
 				continue
 			}
 			var summary string

@@ -66,7 +66,7 @@ func (c budgetPages) showOverview(r *request) error {
 		Calls:     loadCard(c.Console, r, readSpend, c.summarizeUnresolved),
 		Expiring:  loadCard(c.Console, r, readAgents, c.summarizeExpiring),
 		Checklist: loadCard(c.Console, r, signedIn, c.readChecklist),
-		Admins:    loadCard(c.Console, r, confirmChanges, c.readAdminProblem),
+		Admins:    loadCard(c.Console, r, checkAdmins, c.readAdminProblem),
 	}
 	for _, need := range []permission{readBudgets, readRequests, readDenials, readSpend, readAgents} {
 		if !need.allows(r.session) {

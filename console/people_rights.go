@@ -32,10 +32,10 @@ type roleChoice struct {
 var personRoles = []roleChoice{
 	{Role: roles.Member, Description: "Sees and stops their own agents, and decides the requests that ask them."},
 	{Role: roles.Approver, Description: "Reads every request, decides those that ask them, and can stop any agent."},
-	{Role: roles.Billing, Description: "Reads all spend and budgets, and issues invoices."},
+	{Role: roles.Billing, Description: "Reads all spend and budgets, resolves calls, issues and changes invoices, and approves prices."},
 	{Role: roles.Developer, Description: "Reads everything except invoices, including what agents sent."},
 	{Role: roles.Auditor, Description: "Reads everything and changes nothing."},
-	{Role: roles.Finance, Description: "Reads all spend and budgets, and records reconciliations."},
+	{Role: roles.Finance, Description: "Reads all spend, budgets and invoices, and records reconciliations."},
 	{Role: roles.Investigator, Description: "Reads tool calls with their arguments, and changes nothing."},
 	{Role: roles.Security, Description: "Reads identities, policies and the log, and can stop all agents."},
 	{Role: roles.TenantAdmin, Description: "Manages people, roles, agents, budgets and the policy."},

@@ -72,9 +72,11 @@ var (
 	changeOwners = holding("handing over a workload", roles.TenantAdmin)
 	manageAgents = holding("creating, renewing or revoking agents", roles.TenantAdmin, roles.Registrar)
 	managePeople = holding("inviting or suspending people", roles.TenantAdmin, roles.Registrar)
-	resolveCalls = holding("resolving calls", roles.TenantAdmin)
+	resolveCalls = holding("resolving calls", roles.TenantAdmin, roles.Billing)
 
-	confirmChanges = holding("confirming change requests", roles.TenantAdmin)
+	// The billing role reaches only its own requests; see session.seesRequest.
+	confirmChanges = holding("confirming change requests", roles.TenantAdmin, roles.Billing)
+	checkAdmins    = holding("checking the admins", roles.TenantAdmin)
 	reviewRestore  = holding("reviewing a restore", roles.TenantAdmin)
 )
 

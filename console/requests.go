@@ -9,6 +9,7 @@ import (
 	changerequest "github.com/creto-systems/creto/access/change/request"
 	"github.com/creto-systems/creto/admin/changereview"
 	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/authz/roles"
 	"github.com/creto-systems/creto/oversight/approvalapi"
 )
 
@@ -28,6 +29,11 @@ type changeRequest struct {
 	plan     *changereview.Plan
 	Summary  string
 	Obstacle string // why this admin cannot confirm it
+}
+
+// seesRequest reports whether a person who has confirmChanges may read and reject a request.
+func (s *session) seesRequest(stored *changerequest.Request) bool {
+	return s.Roles.Has(roles.TenantAdmin) || stored.IsBillingOf(s.Human)
 }
 
 // readRequest names the people of a request, and opens it if it waits.
@@ -55,6 +61,9 @@ func readRequest(r *request, state *approvalapi.State, stored *changerequest.Req
 		cr.Obstacle = cmp.Or(cr.Obstacle, stored.SecondObstacle(state.View, r.Human))
 	} else if !stored.Body.Proposed && stored.Body.Sender != r.Human {
 		cr.Obstacle = "only the admin who sent it can confirm it"
+		if stored.Body.Billing {
+			cr.Obstacle = "only the person who sent it can confirm it"
+		}
 	}
 	return cr, nil
 }
@@ -84,7 +93,7 @@ func (c requestPages) withRequest(r *request, fn func(*approvalapi.State, *chang
 	}
 	return c.cfg.Approvals.Current(r.Context(), r.Tenant, func(state *approvalapi.State) error {
 		stored := changerequest.Get(state.View, id)
-		if stored == nil {
+		if stored == nil || !r.seesRequest(stored) {
 			return errNotFound
 		}
 		cr, err := readRequest(r, state, stored)
@@ -99,6 +108,9 @@ func (c requestPages) list(r *request) error {
 	var data struct{ Waiting, Recent []*changeRequest }
 	err := c.cfg.Approvals.Current(r.Context(), r.Tenant, func(state *approvalapi.State) error {
 		for _, stored := range append(changerequest.AllWaiting(state.View), changerequest.Recent(state.View, recentRequests)...) {
+			if !r.seesRequest(stored) {
+				continue
+			}
 			cr, err := readRequest(r, state, stored)
 			if err != nil {
 				return err
@@ -124,6 +136,9 @@ func (c requestPages) reject(r *request) error {
 	}
 	var rejection *changerequest.CloseBody
 	if err := c.cfg.Approvals.Current(r.Context(), r.Tenant, func(state *approvalapi.State) error {
+		if stored := changerequest.Get(state.View, id); stored == nil || !r.seesRequest(stored) {
+			return errNotFound
+		}
 		rejection = changereview.Rejection(state, id, r.Human)
 		return nil
 	}); err != nil {

@@ -22,6 +22,23 @@ type Right struct {
 	// Permit means that a policy permit that names the kind allows it, in place of a delegation.
 	// See [NamedPermit].
 	Permit bool
+
+	added   roles.Set // allow the kind too, from the feature level addedAt
+	addedAt uint32
+}
+
+// WithRole returns the Right with one more role, which counts from a feature level on.
+func (r Right) WithRole(role roles.Role, since uint32) Right {
+	r.added, r.addedAt = roles.SetOf(role), since
+	return r
+}
+
+// RolesAt returns the roles that allow the kind at a feature level.
+func (r Right) RolesAt(active uint32) roles.Set {
+	if active < r.addedAt {
+		return r.Roles
+	}
+	return r.Roles | r.added
 }
 
 // WorkRight is the Right of a kind that spends, reserves, asks for an approval or sends a message.
@@ -72,8 +89,8 @@ func checkRight(v View, r *Right, ev *Event) *RoleRefusal {
 	if !r.Admin && (ev.Chain != nil || ev.Gateway != nil && !ev.Confirmed) {
 		return nil
 	}
-	held := RolesOf(v, ev.Signer)
-	if held&r.Roles != 0 && ev.Chain == nil {
+	held, enough := RolesOf(v, ev.Signer), r.RolesAt(v.Active())
+	if held&enough != 0 && ev.Chain == nil {
 		return nil
 	}
 	// In no tenant can a registrar or a sign-in rule delegate an administrative right.
@@ -96,7 +113,7 @@ func checkRight(v View, r *Right, ev *Event) *RoleRefusal {
 	if granted {
 		return nil
 	}
-	return &RoleRefusal{Roles: r.Roles.Roles(), Or: grant}
+	return &RoleRefusal{Roles: enough.Roles(), Or: grant}
 }
 
 // approvedByAuthority reports whether the authority itself countersigned or assigned a chain's root.

@@ -19,7 +19,7 @@ import (
 
 // moreFor is more for one caller. A proposer can ask for the addenda of one event, and GetEvent decides by its kind.
 func (g *guard) moreFor(h held, on roles.Resource, req any) []roles.Action {
-	if _, one := req.(*cretov1.GetEventRequest); one && h.allow(g.engine, roles.ChangeRequest, on) {
+	if _, one := req.(*cretov1.GetEventRequest); one && h.allow(g.engine, roles.ConfigRead, on) {
 		return nil
 	}
 	return more(req)

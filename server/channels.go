@@ -29,7 +29,7 @@ func (s *Server) openChannels() error {
 		Log: s.ledger, Leading: s.raft.Leading, Secret: s.logKeys.Secret, OutlineChange: changereview.Outline,
 		Weakenings: s.requestWeakenings, Checkpoints: checkpointHost{s},
 		MayReadSettings: func(ctx context.Context) bool {
-			return allows(ctx, roles.EventAddenda) || allows(ctx, roles.ChangeRequest)
+			return allows(ctx, roles.EventAddenda) || allows(ctx, roles.ConfigRead)
 		},
 	})
 	s.outbox = s.domains.Outbox.NewWorker(outbox.WorkerConfig{

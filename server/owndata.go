@@ -187,7 +187,7 @@ func mayReadPayload(ctx context.Context, snap *ledger.Snapshot, t ledger.Tenant,
 	request := e.Leaf.Kind == oversightkind.Request && e.Leaf.Outcome.Code.Accepted()
 	// A proposer compares its files with these events, which no other method shows whole.
 	configuration := e.Leaf.Kind == meterkind.CustomerSet || e.Leaf.Kind == oversightkind.Publish
-	if mayReadPayloads(ctx) || request && allows(ctx, roles.ApprovalRead) || configuration && allows(ctx, roles.ChangeRequest) {
+	if mayReadPayloads(ctx) || request && allows(ctx, roles.ApprovalRead) || configuration && allows(ctx, roles.ConfigRead) {
 		return true, nil
 	}
 	if !allows(ctx, roles.OwnData) {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/creto-systems/creto/access/kind"
 	"github.com/creto-systems/creto/access/signin"
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"
 	"github.com/creto-systems/creto/nhi/registry"
@@ -31,7 +32,8 @@ func (s *Service) issueRoleToken(ctx context.Context, tenant, human nhi.ID, p Pe
 	digest := sha256.Sum256([]byte(g.Token))
 	var body kind.Body = &kind.RoleTokenBody{Human: human, Token: digest, Roles: g.Roles.Roles()}
 	if roles.Sending.Has(p.Role) {
-		body = &kind.SenderTokenBody{Human: human, Token: digest, Role: p.Role}
+		sender := &kind.SenderTokenBody{Human: human, Token: digest, Role: p.Role}
+		body, g.Roles = sender, sender.Roles()
 	}
 	if _, err := s.submit(ctx, tenant, body); err != nil {
 		return nil, err
@@ -56,6 +58,10 @@ func (s *Service) chooseRoles(state State, human nhi.ID, p Person) (roles.Set, e
 		return 0, noRule(p)
 	case p.Role == 0:
 		return held, nil
+	case p.Role == roles.Billing && state.View.Active() < level.BillingLogins:
+		return 0, &Refusal{fmt.Sprintf("a billing login requires feature level %d; ask an operator to finalize the upgrade", level.BillingLogins)}
+	case p.Role == roles.Billing && !held.Has(p.Role):
+		return 0, &Refusal{"you do not have the billing role; a tenant admin grants it on the console's People page"}
 	case !held.Has(p.Role) && roles.Sending.Has(p.Role):
 		return 0, &Refusal{fmt.Sprintf("you do not have the %s role; the set-up file lists who has it, under admins and proposers", p.Role)}
 	case !held.Has(p.Role):

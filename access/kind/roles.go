@@ -101,7 +101,7 @@ func ParseReadingRole(name string) (roles.Role, error) {
 const LoginRoles = roles.Reading | roles.Sending
 
 // SenderTokenBody is RoleTokenBody for one of roles.Sending. The token reads and sends change
-// requests, and no event can be signed for it.
+// requests. No event can be signed for it, except a reconciliation for the billing role.
 type SenderTokenBody struct {
 	Human nhi.ID     `cbor:"1,keyasint"`
 	Token nhi.Digest `cbor:"2,keyasint"` // SHA-256 of its text
@@ -119,6 +119,14 @@ func (b *SenderTokenBody) Check() error {
 	return nil
 }
 
+// Roles returns the token's roles. The billing role includes all that finance can do.
+func (b *SenderTokenBody) Roles() roles.Set {
+	if b.Role == roles.Billing {
+		return roles.SetOf(roles.Billing, roles.Finance)
+	}
+	return roles.SetOf(b.Role)
+}
+
 // ParseLoginRole returns the role that a name stands for, if a login can have it.
 func ParseLoginRole(name string) (roles.Role, error) {
 	for _, role := range LoginRoles.Roles() {
@@ -126,5 +134,5 @@ func ParseLoginRole(name string) (roles.Role, error) {
 			return role, nil
 		}
 	}
-	return 0, fmt.Errorf("a login cannot have the role %.64q; use tenant-admin, proposer, auditor, finance or investigator", name)
+	return 0, fmt.Errorf("a login cannot have the role %.64q; use tenant-admin, billing, proposer, auditor, finance or investigator", name)
 }

@@ -14,7 +14,7 @@ func TestRoleNeedsASignInAndCannotRefresh(t *testing.T) {
 	if got := f.signIns[0].Role; got != roles.Finance {
 		t.Errorf("got the role %s, want finance", got)
 	}
-	f.want(f.redeem(f.code(), "role", "billing"), 400, "invalid_request", "cannot have the role")
+	f.want(f.redeem(f.code(), "role", "developer"), 400, "invalid_request", "cannot have the role")
 	f.want(f.redeem(f.code(), "role", "auditor", "client_id", mcpClientID), 400, "invalid_request", "needs a new sign-in")
 
 	token := f.want(f.redeem(f.code()), 200, "", "").RefreshToken

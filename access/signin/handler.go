@@ -11,7 +11,6 @@ import (
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter"
 	"github.com/creto-systems/creto/nhi"
-	"github.com/creto-systems/creto/nhi/authz/roles"
 	"github.com/creto-systems/creto/nhi/registry"
 	"github.com/creto-systems/creto/oversight"
 )
@@ -100,7 +99,7 @@ func (h handler) Decide(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger
 	case *kind.RoleTokenBody:
 		return issueRoleToken(v, at, b)
 	case *kind.SenderTokenBody:
-		return issueRoleToken(v, at, &kind.RoleTokenBody{Human: b.Human, Token: b.Token, Roles: []roles.Role{b.Role}})
+		return issueRoleToken(v, at, &kind.RoleTokenBody{Human: b.Human, Token: b.Token, Roles: b.Roles().Roles()})
 	case *kind.AcceptAgentBody:
 		return acceptAgent(v, b)
 	case *kind.EndLoginBody:

@@ -50,6 +50,9 @@ func aboveLevel(v ledger.View, body kind.Body) bool {
 		}
 		return b.Login != (nhi.Digest{}) && v.Active() < level.ExpiredLogins
 	}
+	if b, ok := body.(*kind.SenderTokenBody); ok {
+		return b.Role == roles.Billing && v.Active() < level.BillingLogins
+	}
 	b, ok := body.(*kind.PersonBody)
 	return ok && (len(b.Matches) > 0 && v.Active() < level.JoinedPeople || !b.Approves.IsZero() && v.Active() < level.Teams)
 }
@@ -57,8 +60,8 @@ func aboveLevel(v ledger.View, body kind.Body) bool {
 // checkLevel refuses such a body at the edge, as a binary without the field does.
 func checkLevel(_ context.Context, v ledger.View, ev *nhi.Event, _ *nhi.PublicKey) error {
 	if body, err := kind.Decode(ev.Kind, ev.Body); err == nil && aboveLevel(v, body) {
-		return errors.New("held sign-ins, approvers without a rule, alerts on personal budgets, a base version of the rules " +
-			"and tokens for one MCP server or login require a higher feature level")
+		return errors.New("held sign-ins, approvers without a rule, alerts on personal budgets, a base version of the rules, " +
+			"billing logins and tokens for one MCP server or login require a higher feature level")
 	}
 	return nil
 }

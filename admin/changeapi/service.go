@@ -75,10 +75,13 @@ func (s *Service) RequestChange(ctx context.Context, req *cretov1.RequestChangeR
 	body := &request.Body{Sender: token.Agent, Proposed: true, Expires: s.Now() + int64(request.MaxLifetime)}
 	err = s.Approvals.Current(ctx, tenant, func(state *approvalapi.State) error {
 		plan = changereview.NewPlan(state, sent, req.GetSeenTreeSize())
-		if authn.RoleTokenRoles(token).Has(roles.TenantAdmin) {
-			// Any program on the admin's machine can use the login, so the terminal must show a code.
+		switch login := authn.RoleTokenRoles(token); {
+		case login.Has(roles.TenantAdmin), login.Has(roles.Billing):
+			// Any program on the person's machine can use the login, so the terminal must show a code.
 			plan.Code, plan.Token = newCode(), token.ID
-			body.Proposed, body.Expires = false, token.Until
+			body.Proposed, body.Billing, body.Expires = false, login.Has(roles.Billing), token.Until
+		case login == 0 && isPerson(state, token.Agent): // their agents can use such a token
+			return status.Error(codes.PermissionDenied, "a person sends change requests with a login; run `creto login URL --role ROLE`")
 		}
 		plan.Job = changereview.JobOf(state, token)
 		if err := s.mailInvitations(state, body, plan.Events); err != nil {
@@ -102,6 +105,11 @@ func (s *Service) RequestChange(ctx context.Context, req *cretov1.RequestChangeR
 	return &cretov1.RequestChangeResponse{Id: r.Index, Url: url, Code: plan.Code, ExpiresNs: body.Expires}, nil
 }
 
+func isPerson(state *approvalapi.State, id nhi.ID) bool {
+	who, err := registry.ResolveIdentity(ledger.RegistryView(state.View), id, state.NextIndex())
+	return err == nil && who.Type == registry.Human
+}
+
 func newCode() string {
 	code := make([]byte, codeLength)
 	rand.Read(code) // never fails
@@ -122,6 +130,9 @@ func (s *Service) check(state *approvalapi.State, body *request.Body, plan *chan
 	if err := s.checkEvents(state, body, plan.Events); err != nil {
 		return err
 	}
+	if err := s.checkBillingResults(state.View, body, plan); err != nil {
+		return err
+	}
 	return s.checkKillSwitch(state.View, body, plan.Events[0])
 }
 
@@ -140,6 +151,9 @@ func (s *Service) checkKillSwitch(v ledger.View, body *request.Body, first chang
 func (s *Service) checkEvents(state *approvalapi.State, body *request.Body, events []change.Event) error {
 	ids := make(map[[16]byte]bool)
 	for i, e := range events {
+		if body.Billing && !s.isBilling(state.View, e) {
+			return notForBilling(e.Kind)
+		}
 		if err := changereview.CheckEvent(state.View, e, body.Proposed); err != nil {
 			return status.Error(codes.FailedPrecondition, err.Error())
 		}

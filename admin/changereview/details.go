@@ -17,6 +17,10 @@ func (d *describer) detail(g group) string {
 		return d.limitsDetail(g)
 	case *meterkind.ImportBody:
 		return d.importsDetail(g)
+	case *meterkind.InvoiceBody, *meterkind.MoveBody, *meterkind.CollectBody:
+		return d.invoicesDetail(g)
+	case *meterkind.CallSettleBody:
+		return d.resolutionsDetail(g)
 	}
 	return ""
 }

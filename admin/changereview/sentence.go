@@ -33,6 +33,10 @@ func (d *describer) sentence(it *item) string {
 		return d.agentSentence(it)
 	}
 	switch b := it.body.(type) {
+	case *meterkind.InvoiceBody:
+		return it.action + " of " + d.invoiceText(b)
+	case *meterkind.CallSettleBody:
+		return it.action + d.resolutionClause(b)
 	case *meterkind.QuotaBody:
 		text := it.action + " of " + d.name(b.Account) + d.limitChange(it.oldLimit, b)
 		if it.raised > 0 && b.Mode != meterkind.Remove {
@@ -94,7 +98,7 @@ func (d *describer) sentence(it *item) string {
 		}
 		return nil
 	}
-	return it.action + strings.Join(kinds.Render(objects[it.Kind], literal, value), "")
+	return it.action + strings.Join(kinds.Render(objects[it.Kind], literal, value), "") + d.invoiceClause(it.event)
 }
 
 func (d *describer) agentSentence(it *item) string {

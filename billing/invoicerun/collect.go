@@ -11,7 +11,7 @@ import (
 // Collect charges a run's issued invoices through Stripe and adds the results to their outcomes. It
 // does not retry declined payments, so repeating a run makes no further attempts on a card.
 func Collect(ctx context.Context, cfg Config, outcomes []*Outcome, wait time.Duration) error {
-	req := invoicing.CollectRequest{Wait: wait}
+	req := invoicing.CollectRequest{Wait: wait, AtOnce: cfg.AtOnce}
 	issued := make(map[string]*Outcome)
 	for _, o := range outcomes {
 		if o.Number != "" {

@@ -19,6 +19,22 @@ func (r *run) issue(ctx context.Context, outcomes []*Outcome) error {
 	if len(drafts) == 0 {
 		return nil
 	}
+	results := make(map[*Outcome]*creto.Result)
+	if err := r.AtOnce(func() error { return r.submit(ctx, drafts, results) }); err != nil {
+		return err
+	}
+	for _, o := range drafts {
+		if result := results[o]; result != nil {
+			if err := r.finish(ctx, o, result); err != nil {
+				o.fail(err)
+			}
+		}
+	}
+	return nil
+}
+
+// submit sends the drafts in batches, and adds their results.
+func (r *run) submit(ctx context.Context, drafts []*Outcome, results map[*Outcome]*creto.Result) error {
 	progress, batch := r.Stage("issuing"), r.Signer.NewBatch()
 	var waiting []*Outcome
 	var addenda int // bytes in the batch
@@ -26,14 +42,12 @@ func (r *run) issue(ctx context.Context, outcomes []*Outcome) error {
 		if len(waiting) == 0 {
 			return nil
 		}
-		results, err := batch.Send(ctx)
+		sent, err := batch.Send(ctx)
 		if err != nil {
 			return err
 		}
 		for i, o := range waiting {
-			if err := r.finish(ctx, o, results[i]); err != nil {
-				o.fail(err)
-			}
+			results[o] = sent[i]
 		}
 		waiting, addenda = nil, 0
 		return nil

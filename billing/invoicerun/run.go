@@ -32,6 +32,8 @@ type Config struct {
 	PDF    *pdf.Renderer
 	// Signer issues the invoices. If it is nil, the run writes drafts.
 	Signer *creto.Agent
+	// AtOnce is required with a Signer. See invoicing.CollectRequest.
+	AtOnce func(submit func() error) error
 	// Book is the price book if the cluster does not store it.
 	Book    *price.Book
 	TaxHook invoicing.TaxHook

@@ -26,6 +26,9 @@ type CollectRequest struct {
 	Retry bool
 	// Wait is how long to wait for the next result. With zero, payments are only queued.
 	Wait time.Duration
+	// AtOnce calls submit. With a login, it then has one passkey confirm all submitted events, whose
+	// results are valid only afterward. It can be nil for a signer with a key.
+	AtOnce func(submit func() error) error
 }
 
 func (r CollectRequest) body(number string) ([]byte, error) {
@@ -50,6 +53,8 @@ type Collection struct {
 	Number string
 	Record *cretov1.Invoice // nil if there is no such invoice
 	Err    error            // a refusal, or an *UnpaidError
+
+	result *creto.Result // of invoice.collect, if it was submitted
 }
 
 // UnpaidError reports a payment that did not pay its invoice, or had no result in time.
@@ -88,8 +93,22 @@ func Collect(ctx context.Context, conn grpc.ClientConnInterface, signer Submitte
 			results, seen[number] = append(results, &Collection{Number: number}), true
 		}
 	}
-	for i, c := range results {
-		if err := c.request(backupwait.Step(ctx, i == len(results)-1), conn, signer, req); err != nil {
+	if req.AtOnce == nil {
+		req.AtOnce = func(submit func() error) error { return submit() }
+	}
+	err := req.AtOnce(func() error {
+		for i, c := range results {
+			if err := c.request(backupwait.Step(ctx, i == len(results)-1), conn, signer, req); err != nil {
+				return fmt.Errorf("collect %s: %w", c.Number, err)
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	for _, c := range results {
+		if err := c.readResult(ctx, conn, signer.Tenant(), req); err != nil {
 			return nil, fmt.Errorf("collect %s: %w", c.Number, err)
 		}
 	}
@@ -121,15 +140,22 @@ func (c *Collection) request(ctx context.Context, conn grpc.ClientConnInterface,
 	if err != nil {
 		return err
 	}
-	_, err = signer.Do(ctx, kind.InvoiceCollect, body, creto.WithAccount(signer.Tenant()))
-	switch refused, ok := errors.AsType[*creto.RefusedError](err); {
-	case err == nil:
-	case !ok, refused.Result.Outcome == verify.OutcomeUnauthorized:
-		return err
-	case refused.Result.Outcome != verify.OutcomeExists || req.Method != "": // otherwise another caller was first
-		c.Err = err
+	c.result, err = signer.Do(ctx, kind.InvoiceCollect, body, creto.WithAccount(signer.Tenant()))
+	if refused, ok := errors.AsType[*creto.RefusedError](err); ok && refused.Result.Outcome != verify.OutcomeUnauthorized {
+		c.result, err = refused.Result, nil
 	}
-	if c.Record, err = getInvoice(ctx, conn, signer.Tenant(), c.Number); Settled(c.Record) {
+	return err
+}
+
+// readResult notes a refusal of invoice.collect, and reads the invoice again.
+func (c *Collection) readResult(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID, req CollectRequest) (err error) {
+	if c.result == nil {
+		return nil
+	}
+	if c.result.Err() != nil && (c.result.Outcome != verify.OutcomeExists || req.Method != "") { // otherwise another caller was first
+		c.Err = &creto.RefusedError{Kind: kind.InvoiceCollect, Result: c.result}
+	}
+	if c.Record, err = getInvoice(ctx, conn, tenant, c.Number); Settled(c.Record) {
 		c.Err = nil // another caller's payment finished between the lookup and the request
 	}
 	return err

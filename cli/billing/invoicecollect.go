@@ -44,7 +44,8 @@ attempt for a payment that was declined, failed or was canceled. It exits with 0
 paid, has nothing due or is processing, with 2 if a payment was refused, and with 6 if one is still
 pending. The cluster continues a pending payment after the command exits.
 
-The tenant's authority signs, unless --as names a human with the billing role or a service whose
+A login with the billing or tenant-admin role confirms the payments with a passkey. Otherwise the
+tenant's authority signs, unless --as names a human with the billing role or a service whose
 delegation allows invoice.collect on the root account.`,
 		Example: "  creto invoice collect INV-000007 --as ada\n  creto invoice collect INV-000007 --payment-method pm_123 --as ada",
 		Args: func(c *cobra.Command, args []string) error {
@@ -63,6 +64,7 @@ delegation allows invoice.collect on the root account.`,
 				for _, number := range req.Numbers {
 					warnOfIssued(ctx, env, cl, signer.Tenant(), number)
 				}
+				req.AtOnce = signer.AtOnce
 				results, err := invoicing.Collect(ctx, cl, signer, req)
 				if err != nil {
 					return invoiceError(err)

@@ -105,7 +105,8 @@ An invoice with unpriced usage is refused, because no later invoice would bill t
 --leave-unpriced to issue it anyway; "creto invoice rerate" computes what to add later.
 
 Signed by a human with the billing role, by the tenant's authority (--as), or under a delegation
-that allows invoice.issue on the root account.`,
+that allows invoice.issue on the root account. A login with the billing or tenant-admin role confirms
+it with a passkey instead.`,
 		Example: "  creto invoice issue november.json --as ada", Args: cmdenv.ExactArgs("FILE"),
 		RunE: func(c *cobra.Command, args []string) error {
 			inv, err := readInvoice(args[0])

@@ -59,8 +59,9 @@ resumes an interrupted run: no invoice is issued twice, and missing files are re
 
 Without --tax or --tax-hook, each customer keeps the tax rates of their last invoice.
 
-With --issue, the tenant's authority signs, unless --as names a human with the billing role or a
-service whose delegation allows invoice.issue on the root account.
+With --issue and a login with the billing or tenant-admin role, one passkey prompt confirms up to
+1,000 invoices. Otherwise the tenant's authority signs, unless --as names a human with the billing
+role or a service whose delegation allows invoice.issue on the root account.
 
 --collect also charges the month's unpaid invoices through Stripe. It does not retry declined
 payments; "creto invoice collect" does.`,
@@ -121,9 +122,11 @@ func runInvoices(ctx context.Context, env *cmdenv.Env, o *runOptions) error {
 			cfg.TaxHook = cfg.Service.LastTaxes()
 		}
 		if cfg.Conn = cl; o.issue {
-			if cfg.Signer, err = runSigner(ctx, env, cl, month); err != nil {
+			signer, err := runSigner(ctx, env, cl, month)
+			if err != nil {
 				return err
 			}
+			cfg.Signer, cfg.AtOnce = signer.Agent, signer.AtOnce
 		}
 		if outcomes, err = invoicerun.Run(ctx, cfg, req); err != nil || !o.collect {
 			return err
@@ -166,7 +169,7 @@ func parsePeriod(ctx context.Context, env *cmdenv.Env, text string) (month time.
 
 // runSigner returns who issues the invoices of a month. It fails if the month is still running in
 // every time zone, to spare the user one error per customer.
-func runSigner(ctx context.Context, env *cmdenv.Env, cl *creto.Client, month time.Time) (*creto.Agent, error) {
+func runSigner(ctx context.Context, env *cmdenv.Env, cl *creto.Client, month time.Time) (*signing.Actor, error) {
 	const earliestZone = 14 * time.Hour
 	now, err := clusterTime(ctx, cl)
 	if err != nil {
@@ -179,13 +182,9 @@ func runSigner(ctx context.Context, env *cmdenv.Env, cl *creto.Client, month tim
 	return billingSigner(ctx, env, cl)
 }
 
-// billingSigner returns the identity that --as names, or else the tenant's authority.
-func billingSigner(ctx context.Context, env *cmdenv.Env, cl *creto.Client) (*creto.Agent, error) {
-	actor, err := (signing.Requests{Env: env}).ActorOrSigner(ctx, cl, signing.ByAuthority)
-	if err != nil {
-		return nil, err
-	}
-	return actor.Agent, nil
+// billingSigner returns the identity that --as names, or else the tenant's authority or the login.
+func billingSigner(ctx context.Context, env *cmdenv.Env, cl *creto.Client) (*signing.Actor, error) {
+	return (signing.Requests{Env: env}).ActorOrSigner(ctx, cl, signing.ByAuthority)
 }
 
 // runConfig returns the settings that do not need a connection. end removes the last progress bar.

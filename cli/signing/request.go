@@ -28,6 +28,7 @@ import (
 // Hints for a command that has no key.
 const (
 	hintAdminLogin = "on a company's cluster, a tenant admin runs `creto login URL --role tenant-admin`, and confirms the change with a passkey"
+	hintFinance    = "finance only reads; to change invoices or resolve calls, a person with the billing role runs `creto login URL --role billing`"
 	hintRecovery   = "on a cluster from `creto setup`, this needs the recovery file: `creto setup --export DIR` writes its keys, and prints how to use them"
 	HintTwoAdmins  = "under the rule of two admins (`two_admins` in the set-up file), admins do this with their logins and passkeys"
 	hintProposer   = "to let a workload send changes that an admin confirms, list it under `proposers` in the set-up file"
@@ -42,10 +43,10 @@ var needResult = []string{
 // errSent ends a command whose request was sent with --no-wait.
 var errSent = &exit.Failure{Code: exit.OK, Err: errors.New("the change request was sent"), Silent: true}
 
-// SendsRequests reports whether a command's events go to an admin for confirmation, because it has a
+// SendsRequests reports whether a command's events go to a passkey for confirmation, because it has a
 // suitable login and no key. A workload tries that only for `creto apply`.
 func SendsRequests(s *cmdenv.Settings, by Role) bool {
-	return by != ByAdmin && !HasSigner(s, by) && (s.LoginHasRole(roles.TenantAdmin) || s.LoginHasRole(roles.Proposer) || s.AppliesAsWorkload())
+	return by != ByAdmin && !HasSigner(s, by) && (slices.ContainsFunc(roles.Sending.Roles(), s.LoginHasRole) || s.AppliesAsWorkload())
 }
 
 // Requests makes actors whose events become change requests.
@@ -107,8 +108,8 @@ func (env Requests) Actor(command context.Context, c *creto.Client) (*Actor, err
 	ctx, cancel := context.WithTimeout(command, s.Timeout)
 	defer cancel()
 	t, err := cretov1.NewIdentityServiceClient(c).GetTenant(ctx, &cretov1.GetTenantRequest{Tenant: s.Tenant[:]})
-	var settings *cretov1.GetChangeSettingsResponse
-	if err == nil {
+	settings := &cretov1.GetChangeSettingsResponse{LargeRequests: true}
+	if err == nil && !s.LoginHasRole(roles.Billing) { // that role cannot read them, and needs no second admin
 		settings, err = cretov1.NewChangeServiceClient(c).GetChangeSettings(ctx, &cretov1.GetChangeSettingsRequest{Tenant: s.Tenant[:]})
 	}
 	if code := status.Code(err); s.UsesWorkload() && (code == codes.PermissionDenied || code == codes.NotFound) {
@@ -138,7 +139,9 @@ func (env Requests) Actor(command context.Context, c *creto.Client) (*Actor, err
 
 // Together calls fn, whose events need only one confirmation. Their results are valid, and their
 // effects can be read, only after Together or Flush has returned. With a key, it only calls fn.
-func (w *Actor) Together(fn func() error) error {
+func (w *Actor) Together(fn func() error) error { return w.collect(fn, true) }
+
+func (w *Actor) collect(fn func() error, strict bool) error {
 	r := w.requester
 	if r == nil {
 		return fn()
@@ -149,8 +152,12 @@ func (w *Actor) Together(fn func() error) error {
 		r.events, r.results = nil, nil
 		return err
 	}
-	return w.Flush()
+	return r.flush(strict)
 }
+
+// AtOnce is Together for events that do not depend on each other. The caller finds a refusal in the
+// event's result. The results are valid only if AtOnce returns nil.
+func (w *Actor) AtOnce(fn func() error) error { return w.collect(fn, false) }
 
 // Flush sends the events that Together has collected so far. It fails if one is refused.
 func (w *Actor) Flush() error {
@@ -207,7 +214,7 @@ func needsKey(kind string) error {
 }
 
 // flush sends the collected events, and fills in their results. Unless strict is set, the caller
-// finds a refusal of the last event in its result.
+// finds a refusal in its result if the node foresaw it, or if it is that of the last event.
 func (r *requester) flush(strict bool) error {
 	events, results := r.events, r.results
 	r.events, r.results = nil, nil
@@ -215,6 +222,36 @@ func (r *requester) flush(strict bool) error {
 	if r.limit != nil && r.limit.Stop() {
 		defer r.limit.Reset(r.Timeout)
 	}
+	for {
+		err := r.send(events, results, strict)
+		foreseen, ok := errors.AsType[*foreseenError](err)
+		if !ok {
+			return err
+		}
+		var rest []change.Event
+		var pending []*creto.Result
+		for i, e := range events {
+			switch refusal := foreseen.refusals[i]; {
+			case refusal == nil:
+				rest, pending = append(rest, e), append(pending, results[i])
+			case strict:
+				return fmt.Errorf("%w; %w", &creto.RefusedError{Kind: e.Kind, Result: refusal}, change.ErrNotMade)
+			default:
+				*results[i] = *refusal
+			}
+		}
+		events, results = rest, pending
+	}
+}
+
+// foreseenError says that a node has turned down a request, because the ledger would refuse some of its events.
+type foreseenError struct {
+	error
+	refusals map[int]*creto.Result // by position; not empty
+}
+
+// send is flush without a second attempt. It returns a *foreseenError only if no event was made.
+func (r *requester) send(events []change.Event, results []*creto.Result, strict bool) error {
 	requests, err := r.Split(events)
 	if err != nil {
 		return exit.UsageError(err, "divide the input, and run the command for each part")
@@ -290,6 +327,9 @@ func wasMade(o change.Outcome, steps int) bool {
 // confirm sends one request, says how to confirm it, and returns its results.
 func (r *requester) confirm(events []change.Event) (none change.Outcome, _ error) {
 	sent, err := r.Send(r.command, events)
+	if refusals := change.Refusals(err, len(events)); len(refusals) > 0 {
+		return none, &foreseenError{errors.New(status.Convert(err).Message()), refusals}
+	}
 	if code := status.Code(err); code == codes.FailedPrecondition || code == codes.InvalidArgument {
 		return none, &exit.Failure{Code: exit.Refused, Err: fmt.Errorf("%s; %w", status.Convert(err).Message(), change.ErrNotMade)}
 	} else if err != nil {

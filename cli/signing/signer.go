@@ -83,6 +83,8 @@ func Signer(ctx context.Context, env *cmdenv.Env, by Role) (keyfile.Key, *nhi.Pr
 // KeyHints says how somebody who has no key runs a command on a company's cluster.
 func KeyHints(s *cmdenv.Settings, by Role) []string {
 	switch {
+	case by != ByAdmin && s.LoginHasRole(roles.Finance) && !s.LoginHasRole(roles.Billing):
+		return []string{hintFinance, hintAdminLogin}
 	case by == ByActor && s.LoginHasRole(roles.TenantAdmin):
 		return []string{"only the signer's own key can do this, not an admin's passkey; `creto agent create` gives an agent its delegation"}
 	case by == ByActor:

@@ -14,8 +14,10 @@ import (
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/versions"
 	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/authz/roles"
 	"github.com/creto-systems/creto/nhi/canon"
 	"github.com/creto-systems/creto/nhi/eventbody"
+	"github.com/creto-systems/creto/nhi/registry"
 )
 
 // Hints of the refusals that a gateway reacts to.
@@ -76,7 +78,10 @@ func (h Calls) Kinds() []ledger.Kind {
 	return []ledger.Kind{
 		{Name: kind.CallReserve, Right: ledger.WorkRight(), Since: level.Inference, Class: ledger.Ask, Handler: h, Cedar: true, Relayed: true, Open: isOpen, Check: checkReserve, Hold: atLevel},
 		{Name: kind.CallSettle, Since: level.Inference, Class: ledger.Fact, Handler: h, Relayed: true, Cites: citesCall, Check: checkSettle, Hold: atLevel},
-		{Name: kind.CallResolve, Right: ledger.AdminRight(), Since: level.Inference, Class: ledger.Ask, Handler: h, Cedar: true, InApply: true, Check: checkSettle, Hold: atLevel},
+		{
+			Name: kind.CallResolve, Right: ledger.AdminRight().WithRole(roles.Billing, level.BillingLogins), Since: level.Inference,
+			Class: ledger.Ask, Handler: h, Cedar: true, InApply: true, Check: checkSettle, Hold: atLevel,
+		},
 		{Name: kind.CallProgress, Since: level.CallLeases, Class: ledger.Fact, Handler: h, Check: checkProgress},
 		{Name: kind.CallReprice, Since: level.Repricing, Class: ledger.Ask, Handler: h, Nodes: true, InApply: true, Check: eventbody.Check(kind.DecodeRepriceBody)},
 		{
@@ -233,9 +238,15 @@ func (h Calls) settle(v ledger.View, ev *ledger.Event, at ledger.Stamp, call *Ca
 	return d
 }
 
+// byBillingRole reports whether a person with the billing role signs in their own name.
+func byBillingRole(v ledger.View, ev *ledger.Event) bool {
+	isPerson := ev.Signer != nil && !ev.SignerSystem && ev.Signer.Type == registry.Human && ev.Link.IsZero()
+	return v.Active() >= level.BillingLogins && isPerson && ledger.RolesOf(v, ev.Signer).Has(roles.Billing)
+}
+
 // resolve records the usage in a system leaf, because the event's own leaf names the administrator.
 func (h Calls) resolve(v ledger.View, ev *ledger.Event, at ledger.Stamp, call *Call, b *kind.CallSettleBody) ledger.Decision {
-	if !meter.MayAdminister(v, ev, kind.CallResolve, call.Account) {
+	if !meter.MayAdminister(v, ev, kind.CallResolve, call.Account) && !byBillingRole(v, ev) {
 		return meter.Refuse(verify.OutcomeUnauthorized, "only the authority, or a link that names inference.resolve on the account, can resolve a call")
 	}
 	if b.Unresolved {

@@ -113,7 +113,7 @@ func (d *Domains) Kinds() []ledger.Kind {
 	people := d.endingRequests(slices.Concat(signin.Kinds(d.Meter), provision.Kinds(d.Meter)))
 	controlRecord := notify.AnnounceWaiting(notify.AnnounceChanges(counter.Kinds()))
 	changeRequests := withTwoAdmins(request.Kinds(notify.AnnounceRequest))
-	return slices.Concat(
+	return withBillingLogins(slices.Concat(
 		d.Outbox.Wrap(withRuns(withTopics(products))),
 		d.Outbox.Wrap(expiry.EventKinds()),
 		d.Outbox.Wrap(notify.CheckpointKinds()),
@@ -134,7 +134,13 @@ func (d *Domains) Kinds() []ledger.Kind {
 		sandboxtoken.Kinds(d.Sandbox),
 		lost.Kinds(),
 		restorereview.Kinds(),
-	)
+	))
+}
+
+// withBillingLogins keeps events of all other kinds out of the requests of billing logins.
+func withBillingLogins(kinds []ledger.Kind) []ledger.Kind {
+	kinds[slices.IndexFunc(kinds, func(k ledger.Kind) bool { return k.Name == request.KindAccept })].Gate = request.BillingGate(kinds)
+	return kinds
 }
 
 // withTwoAdmins makes the rule of two admins apply to events of every kind.

@@ -171,7 +171,7 @@ var rightsTable = map[string]rightsRow{
 	"inference.reserve":      {nobody, `$CALL_BODY`}, // a gateway signs it only for a token
 	"inference.settle":       {nobody, `{"call":$CALL}`},
 	"inference.progress":     {"inference", `{"replica":"hex:0000000000000000","calls":[{"call":$CALL}]}`},
-	"inference.resolve":      {optedIn, `{"call":$CALL,"reason":"x"}`},
+	"inference.resolve":      {optedIn + " human:billing", `{"call":$CALL,"reason":"x"}`},
 	"inference.reconcile":    {billers + " opted-in", `{"from":1,"to":2,"log_size":0,"files":1,"digests":[$DIGEST],"findings":$DIGEST}`},
 
 	"meter.define":        {optedIn, `{"name":"m","version":1,"unit":"u","scale":0,"aggregation":1}`},

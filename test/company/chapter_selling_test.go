@@ -19,7 +19,7 @@ charges:
 
 // serviceIsSold: engineering sells scanning. Initech subscribes in mid-month, for 49 USD with 1,000
 // pages, and scans 1,250. It pays for 250, and the sale is not a cost of the team. The admin and Flora
-// from finance have only their logins and passkeys.
+// from finance have only their logins and passkeys. Flora has the billing role, and issues the invoices.
 func serviceIsSold(t *testing.T, c *company) {
 	admin := c.admin
 	admin.loginAs(t, "tenant-admin")
@@ -54,7 +54,7 @@ func serviceIsSold(t *testing.T, c *company) {
 	// The rest of the calendar month has all included pages, and a repeated event uses none.
 	scan("first", 1000)
 	scan("first", 1000)
-	find(t, admin.creto(t, invoice...), `(?m)^total +49\.00$`)
+	find(t, finance.creto(t, invoice...), `(?m)^total +49\.00$`)
 	wrong := scan("second", 250)
 
 	after := readCosts(t, finance)
@@ -67,12 +67,13 @@ func serviceIsSold(t *testing.T, c *company) {
 	find(t, finance.creto(t, "usage", "cost", "--book", "scanning"), `(?m)^25\.00 USD$`)
 
 	to := time.Now().UTC().Format(time.RFC3339Nano)
-	admin.creto(t, append(invoice, "--to", to, "--interim", "--tax", "VAT=19", "--out", "initech.json")...)
-	const number = `(INV-[\w-]+)` // it has a suffix after the restore
-	first := find(t, admin.change(t, "invoice issue initech.json", "|Total|64.26 USD|"), number)
-	customer := c.newShell("initech")
-	admin.creto(t, "invoice", "download", "initech.json", "--out", customer.home)
 	admin.creto(t, "logout")
+	finance.loginAs(t, "billing")
+	finance.creto(t, append(invoice, "--to", to, "--interim", "--tax", "VAT=19", "--out", "initech.json")...)
+	const number = `(INV-[\w-]+)` // it has a suffix after the restore
+	first := find(t, finance.change(t, "invoice issue initech.json", "|Total|64.26 USD|"), number)
+	customer := c.newShell("initech")
+	finance.creto(t, "invoice", "download", "initech.json", "--out", customer.home)
 	customer.write(t, "trust.txt", readFile(t, c.operator.path("cluster/trust.txt")))
 	report := customer.creto(t, "invoice", "verify", first+".json", "--trust", "trust.txt")
 	find(t, report, `(?s)\nnet +54\.00\ntotal +64\.26\n.*\nverdict +pass\n`)
@@ -80,9 +81,9 @@ func serviceIsSold(t *testing.T, c *company) {
 	// The second scan was a mistake. The next invoice refunds it, and the customer can check that too.
 	admin.loginAs(t, "tenant-admin")
 	admin.change(t, "usage reverse "+wrong+" --reason mistake")
-	admin.creto(t, append(invoice, "--to", time.Now().UTC().Format(time.RFC3339Nano), "--out", "refund.json")...)
-	second := find(t, admin.change(t, "invoice issue refund.json", "reversed usage of "+first+"|-5.00 USD|"), number)
-	admin.creto(t, "invoice", "download", "refund.json", "--out", customer.home)
+	finance.creto(t, append(invoice, "--to", time.Now().UTC().Format(time.RFC3339Nano), "--out", "refund.json")...)
+	second := find(t, finance.change(t, "invoice issue refund.json", "Issue the invoice of -5.95 USD to Initech", "reversed usage of "+first+"|-5.00 USD|"), number)
+	finance.creto(t, "invoice", "download", "refund.json", "--out", customer.home)
 	admin.creto(t, "logout")
 	find(t, customer.creto(t, "invoice", "verify", second+".json", "--trust", "trust.txt"), `(?s)\nnet +-5\.00\ntotal +-5\.95\n.*\nverdict +pass\n`)
 }

@@ -73,7 +73,7 @@ func (handler) Tables() []ledger.Table { return []ledger.Table{table, ledger.Tab
 
 func (h handler) Decide(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.Decision {
 	decoded, err := decode(ev.Event)
-	if b, ok := decoded.(*CloseBody); err != nil || ok && b.hasSteps() && v.Active() < level.Unobserved {
+	if err != nil || aboveLevel(v, decoded) {
 		return meter.Refuse(verify.OutcomeInvalid, "the body is invalid")
 	}
 	switch b := decoded.(type) {
@@ -96,6 +96,17 @@ func (h handler) Decide(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger
 		return addChunk(v, b)
 	}
 	return closeRequest(v, at.Time, decoded.(*CloseBody))
+}
+
+// aboveLevel reports whether a body has a field that the active feature level lacks.
+func aboveLevel(v ledger.View, decoded body) bool {
+	switch b := decoded.(type) {
+	case *CloseBody:
+		return b.hasSteps() && v.Active() < level.Unobserved
+	case *Body:
+		return b.Billing && v.Active() < level.BillingLogins
+	}
+	return false
 }
 
 // OnlyRemovesProposers reports whether b allows nothing that old does not, and forbids no admin's request.
@@ -130,7 +141,9 @@ func Obstacle(v ledger.View, b *Body) string {
 		return "the sender is suspended or revoked"
 	case b.Proposed && !IsProposer(v, b.Sender):
 		return "the sender is not a proposer"
-	case !b.Proposed && !IsActiveAdmin(v, b.Sender):
+	case b.Billing && !ledger.RolesOf(v, sender).Has(roles.Billing):
+		return "the sender does not have the billing role"
+	case !b.Proposed && !b.Billing && !IsActiveAdmin(v, b.Sender):
 		return "the sender is not a tenant admin"
 	}
 	return ""
@@ -166,10 +179,10 @@ func (h handler) open(v ledger.View, at int64, b *Body) ledger.Decision {
 
 // confirmable returns a request that the event's signer could confirm now, or the refusal.
 func confirmable(v ledger.View, ev *ledger.Event, at int64, id uint64) (*Request, *ledger.Decision) {
-	if !ev.Confirmed || !ledger.ByTenantAdmin(v, ev) {
-		return nil, new(meter.Refuse(verify.OutcomeUnauthorized, "only a tenant admin's passkey can confirm a change request"))
-	}
 	r := Get(v, id)
+	if !mayConfirm(v, ev, r) {
+		return nil, new(notAnAdmin())
+	}
 	switch {
 	case r == nil:
 		return nil, new(notFound())
@@ -186,6 +199,16 @@ func confirmable(v ledger.View, ev *ledger.Event, at int64, id uint64) (*Request
 	return r, nil
 }
 
+// mayConfirm reports whether an event has the passkey of an admin, or of the sender of a billing
+// request. r can be nil.
+func mayConfirm(v ledger.View, ev *ledger.Event, r *Request) bool {
+	return ev.Confirmed && (ledger.ByTenantAdmin(v, ev) || r != nil && r.IsBillingOf(ev.Agent))
+}
+
+func notAnAdmin() ledger.Decision {
+	return meter.Refuse(verify.OutcomeUnauthorized, "only a tenant admin's passkey can confirm a change request")
+}
+
 func notFound() ledger.Decision {
 	return meter.Refuse(verify.OutcomeNotFound, "the change request does not exist")
 }
@@ -199,6 +222,8 @@ func (h handler) accept(v ledger.View, ev *ledger.Event, at int64, b *AcceptBody
 		return *refused
 	case r.First != nil:
 		return meter.Refuse(verify.OutcomeConflict, "the change request already waits for a second admin")
+	case r.Body.Billing && len(ev.Addenda) > 0:
+		return meter.Refuse(verify.OutcomeUnauthorized, "the billing role does not count as the first of two admins")
 	case v.Active() >= level.TwoAdmins && len(ev.Addenda) > 0:
 		return h.awaitSecond(v, ev, at, r)
 	}

@@ -5,7 +5,8 @@
 // a confirmation, so two admins cannot both commit it. The addendum is erased when the request ends.
 //
 // A large request has further events in chunks, and its confirmation is a chain of parts; see large.go.
-// So is that of a request that needs two admins; see second.go.
+// So is that of a request that needs two admins; see second.go. A person with the billing role confirms
+// their own requests, which can have only some kinds; see billing.go.
 package request
 
 import (
@@ -56,9 +57,11 @@ type SettingsBody struct {
 type Body struct {
 	Sender nhi.ID     `cbor:"1,keyasint"`
 	Plan   nhi.Digest `cbor:"2,keyasint"` // of the addendum
-	// Proposed means that the sender acts as a proposer. Otherwise they are an admin, and only they can confirm.
+	// Proposed means that the sender acts as a proposer. Otherwise only they can confirm.
 	Proposed bool  `cbor:"3,keyasint,omitzero"`
 	Expires  int64 `cbor:"4,keyasint"` // ns
+	// Billing means that the sender acts in the billing role, not as an admin. It requires level.BillingLogins.
+	Billing bool `cbor:"5,keyasint,omitzero"`
 }
 
 // AcceptBody starts the events of a request.
@@ -110,6 +113,9 @@ func (b *SettingsBody) check() error {
 func (b *Body) check() error {
 	if b.Sender.IsZero() || b.Plan == (nhi.Digest{}) {
 		return errors.New("the sender or the plan is missing")
+	}
+	if b.Proposed && b.Billing {
+		return errors.New("the sender cannot act both as a proposer and in the billing role")
 	}
 	return nil
 }

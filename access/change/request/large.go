@@ -112,11 +112,11 @@ func addChunk(v ledger.View, b *ChunkBody) ledger.Decision {
 
 // startPart relies on the ledger, which has checked that the event is its confirmation's next one.
 func startPart(v ledger.View, ev *ledger.Event, at int64, b *PartBody) ledger.Decision {
-	if !ev.Confirmed || !ledger.ByTenantAdmin(v, ev) {
-		return meter.Refuse(verify.OutcomeUnauthorized, "only a tenant admin's passkey can confirm a change request")
+	r := Get(v, b.Request)
+	if !mayConfirm(v, ev, r) {
+		return notAnAdmin()
 	}
 	index, _ := nhi.ConfirmationIndex(ev.Gateway.Token)
-	r := Get(v, b.Request)
 	if r == nil || r.State != Confirmed || r.Confirmation != index {
 		return meter.Refuse(verify.OutcomeConflict, "the change request has ended, or has another confirmation")
 	}

@@ -35,7 +35,8 @@ your agent can use your login, so a role needs --role. That login lasts an hour,
 "creto login", and does not refresh. "creto run" keeps acting as your agent.
 
 With --role tenant-admin, a command that changes the tenant prints a link and a code. The page shows
-the change, and your passkey confirms it. A proposer can send the changes of "creto apply".
+the change, and your passkey confirms it. With --role billing, you do the same for invoices, funds
+and unresolved calls. A proposer can send the changes of "creto apply".
 
 The command opens the browser that BROWSER names, or the system's. Over SSH or without a display,
 it prints a code to enter on another device. For a private CA, set SSL_CERT_FILE.
@@ -53,7 +54,7 @@ you can read.`,
 		},
 	}
 	c.Flags().BoolVar(&device, "device", false, "sign in by entering a code on another device")
-	c.Flags().StringVar(&role, "role", "", "use this role of yours for an hour: tenant-admin, proposer, auditor, finance or investigator")
+	c.Flags().StringVar(&role, "role", "", "use this role of yours for an hour: tenant-admin, billing, proposer, auditor, finance or investigator")
 	cmdenv.OneOf(c, "role", strings.Split(access.LoginRoles.String(), ",")...)
 	return cmdenv.NoDiscovery(c)
 }

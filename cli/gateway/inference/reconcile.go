@@ -121,7 +121,8 @@ func runReconcile(ctx context.Context, env *cmdenv.Env, o *reconcileOptions) (er
 		}()
 		o.CSV = f
 	}
-	if signing.HasSigner(&env.Settings, signing.ByAuthority) || signing.SendsRequests(&env.Settings, signing.ByAuthority) {
+	asLogin := env.Settings.LoginHasRole(roles.Finance) // such a login records it without a passkey
+	if signing.HasSigner(&env.Settings, signing.ByAuthority) || !asLogin && signing.SendsRequests(&env.Settings, signing.ByAuthority) {
 		err = signing.ActUnbounded(ctx, env, signing.ByAuthority, func(ctx context.Context, w *signing.Actor) (err error) {
 			o.Client, o.Tenant, o.Signer = w.Client, w.Tenant(), w.Agent
 			result, err = o.Run(ctx)
@@ -129,7 +130,7 @@ func runReconcile(ctx context.Context, env *cmdenv.Env, o *reconcileOptions) (er
 		})
 	} else if o.Tenant, err = env.Tenant(); err == nil {
 		err = env.CallUnbounded(ctx, func(ctx context.Context, cl *creto.Client) (err error) {
-			o.Client, o.AsLogin = cl, env.Settings.LoginHasRole(roles.Finance)
+			o.Client, o.AsLogin = cl, asLogin
 			result, err = o.Run(ctx)
 			return err
 		})

@@ -67,8 +67,8 @@ Without --gateway-dead, it also skips the calls of a gateway that has been silen
 2 minutes, because that gateway may still settle them. If it is interrupted, run it again. --agent
 is a filter only without an ID; with an ID it selects the signer.
 
-The tenant's authority or a tenant admin signs, or with --as an identity whose delegation names
-inference.resolve.`,
+The tenant's authority, a tenant admin or a person with the billing role signs, or with --as an
+identity whose delegation names inference.resolve.`,
 		Example: `  creto inference resolve 42 --unbilled --reason "not on the provider's bill"
   creto inference resolve 42 llm_tokens_input=1200 llm_tokens_output=85
   creto inference resolve 42 --reported llm_tokens_output=85

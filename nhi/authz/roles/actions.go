@@ -31,7 +31,8 @@ const (
 
 	UsageReconcile Action = "usage.reconcile" // record a comparison with a provider's files
 
-	ChangeRequest Action = "change.request" // send a change for an admin to confirm, and follow it
+	ChangeRequest Action = "change.request" // send a change for a passkey to confirm, and follow it
+	ConfigRead    Action = "config.read"    // what `creto diff` compares: channels, and the events that set customers and the policy
 
 	OwnData Action = "own.data" // submit events and read the caller's own records
 
@@ -49,7 +50,7 @@ func Actions() []Action {
 	return []Action{
 		Public, EventSubmit, UsageRecord, EventRead, EventPayload, EventAddenda, LedgerRead, LedgerProof, LedgerExport, IdentityRead, IdentityKey, MeterRead, MeterBilling, MeterSplit, InvoiceRead, PolicyRead,
 		ApprovalRead, ApproverRead, SandboxRead, ClusterStatus, ClusterChange, ClusterBackup, ClusterRenew, NodePeer, SandboxConnect, OwnData,
-		UsageReconcile, ChangeRequest,
+		UsageReconcile, ChangeRequest, ConfigRead,
 	}
 }
 

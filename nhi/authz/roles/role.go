@@ -43,7 +43,7 @@ const Registrar Role = 14
 // Member lets a person see and stop their own agents, and decide the requests that ask them.
 const Member Role = 15
 
-// Finance lets a person read spend and record a reconciliation.
+// Finance lets a person read spend and invoices, and record a reconciliation.
 const Finance Role = 16
 
 // Investigator lets a person read what agents did, including the arguments of tool calls.
@@ -63,7 +63,7 @@ const maxRole = Proposer
 const Reading Set = 1<<Auditor | 1<<Finance | 1<<Investigator
 
 // Sending are the roles with which a login sends change requests. No group can grant them.
-const Sending Set = 1<<TenantAdmin | 1<<Proposer
+const Sending Set = 1<<TenantAdmin | 1<<Billing | 1<<Proposer
 
 var names = [...]string{
 	Operator: "operator", Security: "security", TenantAdmin: "tenant-admin", Billing: "billing", Developer: "developer", Approver: "approver",

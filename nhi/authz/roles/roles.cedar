@@ -124,7 +124,7 @@ when {
 
 @id("invoices")
 permit (principal, action == Action::"invoice.read", resource is Tenant)
-when { principal in [Role::"billing", Role::"reader", Role::"tenant-admin", Role::"auditor"] };
+when { principal in [Role::"billing", Role::"finance", Role::"reader", Role::"tenant-admin", Role::"auditor"] };
 
 @id("security")
 permit (principal in Role::"security", action, resource is Tenant)
@@ -157,9 +157,13 @@ when {
 permit (principal in Role::"inference", action, resource is Tenant)
 when { action in [Action::"event.submit", Action::"identity.read", Action::"meter.read", Action::"meter.split"] };
 
-// A request changes nothing until an admin's passkey confirms it.
+// A request changes nothing until a passkey confirms it.
 @id("change-requests")
 permit (principal, action == Action::"change.request", resource is Tenant)
+when { principal in [Role::"tenant-admin", Role::"billing", Role::"proposer"] };
+
+@id("configuration")
+permit (principal, action == Action::"config.read", resource is Tenant)
 when { principal in [Role::"tenant-admin", Role::"proposer"] };
 
 // A proposer reads what `creto diff` compares, and nothing that agents or people wrote.
