@@ -7,10 +7,14 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
+	"github.com/creto-systems/creto/access/names"
+	"github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/keyfile"
+	creto "github.com/creto-systems/creto/sdk/go"
 	"github.com/creto-systems/creto/test/fakes/stripe"
 	"github.com/creto-systems/creto/test/internal/expect"
 	"github.com/creto-systems/creto/test/lane"
@@ -36,11 +40,11 @@ func TestBillingLogin(t *testing.T) {
 		c.operator.edit(t, withoutRule, "")
 		c.operator.edit(t, "@example.com]\n", "@example.com, deputy@example.com]\n")
 		c.operator.edit(t, "node:\n", fmt.Sprintf(stripeSettings, s.payments.URL))
-		for _, h := range c.hosts {
-			h.write(t, "data/stripe.key", stripe.Key)
-			h.write(t, "data/stripe.webhook", "whsec_test")
-		}
 	})
+	for _, h := range c.hosts {
+		h.write(t, "data/stripe.key", stripe.Key)
+		h.write(t, "data/stripe.webhook", "whsec_test")
+	}
 	s.adminPair = &adminPair{company: c, deputy: c.newPerson("deputy", ""), auditor: c.hireInto(t, "aude", "audit")}
 	s.deputy.acceptInvitation(t, find(t, c.firstRun, `(?s)Send deputy(.*)`))
 	s.deputy.approvePrices(t)
@@ -78,22 +82,46 @@ func (s *seller) subscribe(t *testing.T) {
 	s.deputy.change(t, "price approve "+s.admin.change(t, "price publish scanning.yaml -q"))
 	s.admin.change(t, "plan set starter --currency USD --fee base=49")
 
-	const workers = 8
-	var wg sync.WaitGroup
-	for first := range workers {
-		wg.Go(func() {
-			for i := first; i < billedCustomers; i += workers {
-				name := fmt.Sprint("shop", i)
-				for _, command := range []string{"customer create --currency USD --name " + name, "subscription create " + name + " starter --start " + s.month.Format(time.DateOnly)} {
-					if r := s.operator.authority.try(t, strings.Fields(command)...); r.code != 0 {
-						t.Error(r)
-						return
-					}
-				}
-			}
-		})
+	batch := s.connectAuthority(t).NewBatch()
+	add := func(name string, body interface{ Encode() ([]byte, error) }, opts ...creto.EventOption) {
+		raw, err := body.Encode()
+		expect.NoError(t, err)
+		expect.NoError(t, batch.Add(name, raw, opts...))
 	}
-	wg.Wait()
+	for _, addEvent := range []func(i byte, name []creto.EventOption){
+		func(i byte, name []creto.EventOption) {
+			add(kind.Account, kind.AccountBody{ID: nhi.ID{1, i}, Type: "org"}, name...)
+		},
+		func(i byte, name []creto.EventOption) {
+			add(kind.CustomerSet, kind.CustomerBody{ID: nhi.ID{2, i}, Account: nhi.ID{1, i}, Currency: "USD"}, name...)
+		},
+		func(i byte, _ []creto.EventOption) {
+			add(kind.SubscriptionSet, kind.SubscriptionBody{ID: nhi.ID{3, i}, Customer: nhi.ID{2, i}, Plan: "starter", Start: s.month.UnixNano(), Change: kind.ChangeNow})
+		},
+	} {
+		for i := range byte(billedCustomers) {
+			addEvent(i, (&names.Personal{Name: fmt.Sprint("shop", i)}).Addendum())
+		}
+		results, err := batch.Send(t.Context())
+		expect.NoError(t, err)
+		for _, r := range results {
+			expect.NoError(t, r.Err())
+		}
+	}
+}
+
+func (s *seller) connectAuthority(t *testing.T) *creto.Agent {
+	file := func(name string) string { return s.operator.path("keys/authority/" + name) }
+	key, _, err := keyfile.Read(file("authority.key"), func() (string, error) { return recoveryPassphrase, nil })
+	expect.NoError(t, err)
+	signer, err := key.Private()
+	expect.NoError(t, err)
+	client, err := creto.Dial(t.Context(), creto.Options{Addrs: []string{s.hosts[0].grpcAddr(t)}, CA: file("bundle.pem"), Cert: file("cert.pem"), Key: file("key.pem")})
+	expect.NoError(t, err)
+	t.Cleanup(func() { client.Close() })
+	agent, err := creto.Connect(t.Context(), creto.AgentConfig{Client: client, Signer: signer, ID: key.ID, Tenant: key.Tenant})
+	expect.NoError(t, err)
+	return agent
 }
 
 func (s *seller) resolveCall(t *testing.T) {
