@@ -59,11 +59,10 @@ func readRequest(r *request, state *approvalapi.State, stored *changerequest.Req
 	cr.Obstacle = cr.plan.Obstacle(state, stored)
 	if stored.First != nil {
 		cr.Obstacle = cmp.Or(cr.Obstacle, stored.SecondObstacle(state.View, r.Human))
+	} else if stored.Body.Billing && stored.Body.Sender != r.Human {
+		cr.Obstacle = cmp.Or(cr.Obstacle, "only the person who sent it can confirm it")
 	} else if !stored.Body.Proposed && stored.Body.Sender != r.Human {
 		cr.Obstacle = "only the admin who sent it can confirm it"
-		if stored.Body.Billing {
-			cr.Obstacle = "only the person who sent it can confirm it"
-		}
 	}
 	return cr, nil
 }

@@ -399,7 +399,7 @@ func (v *verifier) conclude(s *Summary) {
 		doesNotProve("that the provider charged nothing: this is the gateway's statement")
 	case Resolved:
 		proves("the call was resolved by hand in leaf %d, and the ledger charged %s %s", v.end.Index, s.Cost, s.Currency)
-		doesNotProve("what the call used: an administrator stated it, not the gateway or the provider")
+		doesNotProve("what the call used: an admin or billing clerk stated it, not the gateway or the provider")
 	default:
 		doesNotProve("what the call used or cost: download the evidence again after it is settled or resolved")
 	}

@@ -204,7 +204,7 @@ func TestVerify(t *testing.T) {
 		{"unbilled", noUsage, Unbilled, "0.00", "unbilled", "that the provider charged nothing"},
 		{"unresolved", func(c *call) { noUsage(c); c.settle.Unresolved = true }, Unresolved, "", "cost        unknown", "what the call used or cost"},
 		{"open", func(c *call) { c.open = true }, Open, "", "no settlement", "what the call used or cost"},
-		{"resolved", func(c *call) { c.resolved = true }, Resolved, "0.006", "resolved by hand", "an administrator stated it"},
+		{"resolved", func(c *call) { c.resolved = true }, Resolved, "0.006", "resolved by hand", "an admin or billing clerk stated it"},
 		{"estimate reason", func(c *call) {
 			c.reserve.Estimated, c.reserve.EstimateReason = true, "unknown field mood"
 		}, Settled, "0.006", "estimate    unknown field mood", "outside the budget guarantee"},
@@ -224,10 +224,10 @@ func TestVerify(t *testing.T) {
 			noUsage(c)
 			c.settle.Unresolved, c.settle.HoldCost = true, 20_000_000
 		}, Unresolved, "", "held        0.02 USD", "what the call used or cost"},
-		{"whole smaller hold", chargeSmallerHold, Resolved, "0.02", "the whole hold", "an administrator stated it"},
+		{"whole smaller hold", chargeSmallerHold, Resolved, "0.02", "the whole hold", "an admin or billing clerk stated it"},
 		{"whole hold", func(c *call) {
 			c.resolved, c.settle.Quantities, c.settle.Cost = true, c.reserve.Bounds, c.reserve.MaxCost
-		}, Resolved, "0.05", "the whole hold", "an administrator stated it"},
+		}, Resolved, "0.05", "the whole hold", "an admin or billing clerk stated it"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			r, s, err := w.verify(w.evidence(c.edit), Bodies{})

@@ -36,7 +36,7 @@ func (v *verifier) conclude() {
 	doesNotProve(count(v.summary.ModelCalls, func(c *modelcall.Summary) bool { return c.Cost == "" }),
 		"the cost of open calls (%d): each costs at most its hold, unless that was an estimate or the provider exceeded it")
 	doesNotProve(count(v.summary.ModelCalls, func(c *modelcall.Summary) bool { return c.Status == modelcall.Resolved }),
-		"the usage of resolved calls (%d): an administrator stated it")
+		"the usage of resolved calls (%d): an admin or billing clerk stated it")
 	doesNotProve(v.countActions(func(a *Action) bool { return a.Outcome == Unknown }),
 		"the outcome of actions without a report (%d): they may have happened")
 	doesNotProve(v.countActions(func(a *Action) bool { return a.Arguments == nil && a.Masked == nil }),

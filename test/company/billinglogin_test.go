@@ -142,7 +142,7 @@ func (s *seller) resolveCall(t *testing.T) {
 	// The same login records a reconciliation.
 	lines := billLines(s.providers["anthropic"].Bill(), s.founded)
 	s.clerk.write(t, "bill.csv", "request_id,time,model,input_tokens,output_tokens,cost\n"+strings.Join(lines, ""))
-	s.clerk.start(t, "inference", "reconcile", "bill.csv", "--deployment", "anthropic").end(t)
+	s.clerk.start(t, "inference", "reconcile", "bill.csv", "--deployment", "anthropic").wantEnd(t, 15, "recorded as entry")
 	wantText(t, s.clerk.browser.Get(t, s.console("/spend")).Body, "<bdi>"+address("clerk")+"</bdi> <a")
 }
 
@@ -233,10 +233,7 @@ func (s *seller) changesNoRule(t *testing.T) {
 		"price publish cheaper.yaml", "customer create --name Other --currency USD", "token create --role auditor --ttl 1h --out token",
 		"role set " + s.people["ada"].id + " member billing", "kill-switch set --all",
 	} {
-		ended := s.clerk.start(t, strings.Fields(command)...).end(t)
-		if ended.code == 0 || !strings.Contains(ended.stderr, "a billing login changes only") && !strings.Contains(ended.stderr, "denied") {
-			t.Errorf("want a refusal that names the cause:\n%s", ended)
-		}
+		s.clerk.start(t, strings.Fields(command)...).wantEnd(t, 2, "a billing login changes only", "nothing was changed")
 	}
 
 	// The clerk can neither read, second nor reject the request of an admin.

@@ -18,7 +18,7 @@ MAX_FILE = 16 << 20
 _SETTLE, _RESOLVED = "inference.settle", "system.inference.resolved"
 _BASIS = {
     "settled": "the gateway signed these token counts, and the ledger charged their price in the book",
-    "resolved": "an administrator stated the usage, and the ledger charged its price in the book or the hold",
+    "resolved": "an admin or billing clerk stated the usage, and the ledger charged its price in the book or the hold",
     "unbilled": "the gateway reported no usage, and the ledger charged nothing",
     "unused": "the gateway reported that no call used this spare reservation",
 }
