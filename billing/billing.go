@@ -5,6 +5,7 @@ import (
 	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter"
+	"github.com/creto-systems/creto/meter/customer"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"
@@ -39,12 +40,14 @@ func (h Billing) Kinds() []ledger.Kind {
 	mark.Since = level.SalesBooks
 	reject := ask(kind.BookReject, book)
 	reject.Since = level.PriceRejections
+	terms := ask(kind.CustomerTerms, eventbody.Check(kind.DecodeTermsBody))
+	terms.Since, terms.Right = level.CustomerTerms, ledger.AdminRight(roles.Billing)
 	issue := delegable(kind.InvoiceIssue, eventbody.Check(kind.DecodeInvoiceBody))
 	issue.Tokens, issue.TokensSince, issue.About = true, level.InvoiceService, aboutInvoices
 	issue.LargeAddendum = documentDigest
 	issue.Bills = billable
 	return []ledger.Kind{
-		ask(kind.BookPropose, book), ask(kind.BookActivate, book), text, mark, reject, issue,
+		ask(kind.BookPropose, book), ask(kind.BookActivate, book), text, mark, reject, terms, issue,
 		delegable(kind.InvoicePay, move), delegable(kind.InvoiceDispute, move), delegable(kind.InvoiceVoid, move), delegable(kind.InvoiceCredit, eventbody.Check(kind.DecodeCreditNoteBody)),
 		delegable(kind.FundOpen, eventbody.Check(kind.DecodeFundBody)), delegable(kind.FundTopUp, eventbody.Check(kind.DecodeTopUpBody)), delegable(kind.FundClose, eventbody.Check(kind.DecodeFundCloseBody)),
 	}
@@ -55,7 +58,7 @@ func (Billing) Name() string { return "billing" }
 
 // Tables are those its decisions write.
 func (Billing) Tables() []ledger.Table {
-	return []ledger.Table{TableBook, TableForce, TableSeries, TableInvoice, TableBilled, TableCredit, TableFund, TableOpen, tableBookText, tableDocument, TablePaymentQueue}
+	return []ledger.Table{TableBook, TableForce, TableSeries, TableInvoice, TableBilled, TableCredit, TableFund, TableOpen, tableBookText, tableDocument, TablePaymentQueue, customer.TableTerms}
 }
 
 // Expire is never called: when a book begins to hold stands in its row.
@@ -77,6 +80,8 @@ func (h Billing) Decide(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger
 		return storeBook(v, ev)
 	case kind.BookMark:
 		return markBook(v, ev)
+	case kind.CustomerTerms:
+		return setTerms(v, ev)
 	}
 	if d := Authorize(v, ev); !d.Outcome.Accepted() {
 		return d

@@ -27,7 +27,7 @@ func (i *Invoice) Due() uint64 {
 	if i.State == Void || i.Paid != 0 || i.Body.Refund {
 		return 0
 	}
-	return i.Body.Total - i.Credited - i.creditUsed()
+	return i.payable()
 }
 
 // LookupInvoice returns an invoice and the leaf that last changed it.

@@ -154,7 +154,7 @@ func (s *service) ListInvoices(ctx context.Context, req *cretov1.ListInvoicesReq
 			}
 			looks, last = looks+1, string(number)
 			if len(req.GetCustomer()) == 0 || row.Body.Customer == nhi.ID(req.GetCustomer()) {
-				res.Invoices = append(res.Invoices, invoiceProto(last, since, row))
+				res.Invoices = append(res.Invoices, invoiceProto(v, last, since, row))
 			}
 			return true
 		})
@@ -181,7 +181,7 @@ func (s *service) GetInvoice(ctx context.Context, req *cretov1.GetInvoiceRequest
 		if !ok {
 			return ErrNotFound
 		}
-		res.Read, res.Invoice = info, invoiceProto(number, since, row)
+		res.Read, res.Invoice = info, invoiceProto(v, number, since, row)
 		credits.Back(v, []byte(number), index, func(c *Credit, i uint64) bool {
 			res.Invoice.CreditNotes = append(res.Invoice.CreditNotes, &cretov1.CreditNote{Number: c.Number, Amount: c.Amount, Reason: c.Reason, IssuedNs: c.Time, Index: i})
 			return len(res.Invoice.CreditNotes) < maxNotes
@@ -194,16 +194,18 @@ func (s *service) GetInvoice(ctx context.Context, req *cretov1.GetInvoiceRequest
 	return res, nil
 }
 
-func invoiceProto(number string, since uint64, i *Invoice) *cretov1.Invoice {
+func invoiceProto(v ledger.View, number string, since uint64, i *Invoice) *cretov1.Invoice {
 	b := &i.Body
 	var uses []*cretov1.BookUse
 	for _, use := range BookUses(b) {
 		uses = append(uses, &cretov1.BookUse{Book: use.Book[:], FromNs: use.From, ToNs: use.To})
 	}
+	owed, overpaid := receivable(v, number, i)
 	return &cretov1.Invoice{
 		Number: number, Sha256: b.SHA256[:], Customer: b.Customer[:], FromNs: b.From, ToNs: b.To, FirstIndex: b.First, EndIndex: b.End, Book: b.Book[:],
 		Currency: b.Currency, Total: b.Total, Credited: i.Credited, State: i.State.String(), Reason: i.Reason, IssuedIndex: i.Issued, IssuedNs: i.Time,
 		SinceIndex: since, Interim: b.Interim, Refund: b.Refund, Payment: paymentProto(i.Payment), CreditApplied: i.CreditApplied, Books: uses,
+		DueDate: i.dueDate(), AmountDue: owed, CreditChange: i.creditChange(), Overpaid: overpaid,
 	}
 }
 

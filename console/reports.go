@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"mime"
 	"net/http"
@@ -17,6 +18,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/creto-systems/creto/billing/invoice/pdf"
+	"github.com/creto-systems/creto/billing/invoicing"
 	"github.com/creto-systems/creto/console/report"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/authz/roles"
@@ -125,12 +127,26 @@ func (c *Console) invoicePDF(r *request) error {
 	if err != nil {
 		return err
 	}
+	return c.downloadPDF(r, number, func(renderer *pdf.Renderer, w io.Writer) ([]pdf.Warning, error) { return renderer.Render(w, document) })
+}
+
+func (c *Console) creditNotePDF(r *request) error {
+	note, _, err := invoicing.FetchCreditNote(r.Context(), c.cfg.Conn, r.Tenant, r.PathValue("number"), false)
+	if err != nil {
+		return err
+	}
+	return c.downloadPDF(r, note.Number, func(renderer *pdf.Renderer, w io.Writer) ([]pdf.Warning, error) {
+		return renderer.RenderCreditNote(w, note)
+	})
+}
+
+func (c *Console) downloadPDF(r *request, number string, render func(*pdf.Renderer, io.Writer) ([]pdf.Warning, error)) error {
 	renderer, err := invoiceRenderer()
 	if err != nil {
 		return err
 	}
 	var file bytes.Buffer
-	warnings, err := renderer.Render(&file, document)
+	warnings, err := render(renderer, &file)
 	if err != nil {
 		return err
 	}

@@ -86,7 +86,7 @@ func identify(b []byte) Document {
 	switch {
 	case starts("{") && has(`"creto-arguments/`):
 		return Arguments
-	case starts("{") && has(`"book"`) && has(`"currency"`):
+	case starts("{") && (has(`"book"`) || has(`"credit_note"`)) && has(`"currency"`):
 		return Invoice
 	case !intact && starts(message.Magic):
 		return ConvertedDisclosure

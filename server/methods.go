@@ -150,6 +150,7 @@ var methods = map[string]rule{
 	cretov1.InvoiceService_IssueInvoice_FullMethodName:       of(roles.InvoiceRead), // the ledger checks the token again
 	cretov1.InvoiceService_DraftInvoices_FullMethodName:      of(roles.InvoiceRead),
 	cretov1.InvoiceService_GetInvoiceDocument_FullMethodName: of(roles.InvoiceRead),
+	cretov1.InvoiceService_GetCreditNote_FullMethodName:      of(roles.InvoiceRead),
 	cretov1.InvoiceService_StreamEvidence_FullMethodName:     of(roles.InvoiceRead),
 	cretov1.AllowanceService_ListAllowances_FullMethodName:   of(roles.MeterBilling),
 	cretov1.AllowanceService_ListCorrections_FullMethodName:  of(roles.InvoiceRead), // it has the lines of invoices

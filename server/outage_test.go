@@ -279,6 +279,7 @@ func (c *cluster) outageCalls(i int) []outageCall {
 		{row: "InvoiceService.IssueInvoice", as: issuer, req: &cretov1.InvoiceRequest{Tenant: tenant, Customer: id}},
 		{row: "InvoiceService.DraftInvoices", as: token, req: &cretov1.DraftInvoicesRequest{Tenant: tenant}},
 		{row: "InvoiceService.GetInvoiceDocument", as: token, req: &cretov1.GetInvoiceDocumentRequest{Tenant: tenant, Number: "INV-1"}},
+		{row: "InvoiceService.GetCreditNote", as: token, req: &cretov1.GetCreditNoteRequest{Tenant: tenant, Number: "CN-1"}},
 		{row: "InvoiceService.StreamEvidence", as: token, req: &cretov1.StreamEvidenceRequest{Tenant: tenant, Documents: []string{`{"version": 1}`}}},
 		{row: "InvoiceService.GetBookText", as: token, req: &cretov1.GetBookTextRequest{Tenant: tenant, Sha256: make([]byte, 32)}},
 

@@ -139,6 +139,7 @@ var needsMore = map[string]string{
 	cretov1.InvoiceService_IssueInvoice_FullMethodName:            "billing/invoiceapi: TestResponsesHaveReadInfo",
 	cretov1.InvoiceService_DraftInvoices_FullMethodName:           "billing/invoiceapi: TestResponsesHaveReadInfo",
 	cretov1.InvoiceService_GetInvoiceDocument_FullMethodName:      "billing/invoiceapi: TestResponsesHaveReadInfo",
+	cretov1.InvoiceService_GetCreditNote_FullMethodName:           "billing/invoiceapi: TestCreditNotesAddUpToTheirInvoice",
 	cretov1.InvoiceService_StreamEvidence_FullMethodName:          "billing/invoiceapi: TestResponsesHaveReadInfo",
 	cretov1.InvoiceService_GetBookText_FullMethodName:             "billing/invoiceapi: TestResponsesHaveReadInfo",
 	cretov1.OversightService_GetApproval_FullMethodName:           "TestApproval",

@@ -83,6 +83,9 @@ func (w *walker) invoice(b *meterkind.InvoiceBody, data []byte) error {
 	for _, tax := range inv.Taxes {
 		amount(tax.Name+" "+tax.Percent+"%"+tax.Note(), tax.Amount)
 	}
+	if parts := inv.Departures(); len(parts) > 0 {
+		w.add(join("Document", "Departs from the stored terms"), strings.Join(parts, ", "))
+	}
 	details := inv.Details
 	details.Salt = "" // it is random
 	w.walk("Document", reflect.ValueOf(details), unit{})

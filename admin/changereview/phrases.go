@@ -24,6 +24,7 @@ var objects = map[string]string{
 	"channel.test":            " to the channel {Name}",
 	"customer.assign":         "[ to the subscription {Subscription}]",
 	"customer.set":            " {ID}",
+	"customer.terms":          " for {Customer}",
 	"delegation.revoke":       " {Link}",
 	"fund.close":              " {Fund}",
 	"fund.open":               "[ of {Amount}] for {Customer}",

@@ -107,7 +107,7 @@ var rules = []rule{
 		"book.activate", "book.mark", "book.propose", "book.reject", "book.store",
 		"change.close", "change.part", "change.second", "change.settings", "channel.remove", "channel.test",
 		"checkpoint.mail",
-		"control.statement", "control.statement.v2",
+		"control.statement", "control.statement.v2", "customer.terms",
 		"delegation.assign", "delegation.guard", "delegation.register", "delegation.revoke",
 		"expiry.digest", "fund.close", "fund.open", "fund.topup",
 		"identity.confirm", "identity.erase", "identity.join", "identity.resume", "identity.revoke", "identity.rotate", "identity.suspend",

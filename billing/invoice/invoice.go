@@ -185,6 +185,8 @@ type Details struct {
 	Seller string `json:"seller,omitempty"`
 	Buyer  string `json:"buyer,omitempty"`
 	Note   string `json:"note,omitempty"`
+	// DaysToPay is set instead of Due if the due date follows from the date of issue. See DueDate.
+	DaysToPay *uint16 `json:"days_to_pay,omitempty"`
 	// Salt is random and stands in the file alone, so that nobody can try names and addresses against the hash on the ledger.
 	Salt string `json:"salt,omitempty"`
 	// Preview says that the period went on when the invoice was made, so that nobody issues it by mistake.
@@ -203,35 +205,36 @@ type Period struct {
 func Diff(given, computed *Invoice) string {
 	a, b := *given, *computed
 	a.Details, b.Details = Details{}, Details{}
-	var x, y any
-	for _, v := range []struct {
-		from *Invoice
-		to   *any
-	}{{&a, &x}, {&b, &y}} {
-		text, err := json.Marshal(v.from)
+	return diffJSON(&a, &b)
+}
+
+// DiffCreditNotes is Diff for credit notes. It compares all fields.
+func DiffCreditNotes(given, computed *CreditNote) string { return diffJSON(given, computed) }
+
+func diffJSON[T any](a, b *T) string {
+	var loose [2]any
+	for i, document := range []*T{a, b} {
+		text, err := json.Marshal(document)
 		if err == nil {
-			err = json.Unmarshal(text, v.to)
+			err = json.Unmarshal(text, &loose[i])
 		}
 		if err != nil {
 			return "invoice cannot be encoded: " + err.Error()
 		}
 	}
-	return diff("", x, y)
+	return diff(reflect.TypeFor[T](), "", loose[0], loose[1])
 }
 
-func diff(path string, a, b any) string {
+// diff compares two JSON values. t is the type of the whole document, and nil below it.
+func diff(t reflect.Type, path string, a, b any) string {
 	switch x := a.(type) {
 	case map[string]any:
 		y, ok := b.(map[string]any)
 		if !ok {
 			break
 		}
-		t := reflect.TypeFor[Invoice]()
-		if path != "" {
-			t = nil
-		}
 		for _, k := range keys(t, x, y) {
-			if d := diff(strings.TrimPrefix(path+"."+k, "."), x[k], y[k]); d != "" {
+			if d := diff(nil, strings.TrimPrefix(path+"."+k, "."), x[k], y[k]); d != "" {
 				return d
 			}
 		}
@@ -242,7 +245,7 @@ func diff(path string, a, b any) string {
 			break
 		}
 		for i := range min(len(x), len(y)) {
-			if d := diff(fmt.Sprintf("%s[%d]", path, i), x[i], y[i]); d != "" {
+			if d := diff(nil, fmt.Sprintf("%s[%d]", path, i), x[i], y[i]); d != "" {
 				return d
 			}
 		}

@@ -16,6 +16,8 @@ type Discount struct {
 	Name    string        `json:"name"`
 	Percent price.Decimal `json:"percent,omitzero"`
 	Amount  price.Decimal `json:"amount,omitzero"`
+	// Days is set for a discount from the customer's stored terms. It applies only to those days' share.
+	Days Days `json:"days,omitzero"`
 }
 
 // Of returns what the discount takes off a net amount.
@@ -63,11 +65,19 @@ func (d *Draft) settle(inv *Invoice, p Period, costs []spend, exact price.Decima
 			inv.Lines, net = append(inv.Lines, Line{kind, name, fund, b.Text(amount)}), net.Add(amount)
 		}
 	}
+	daily := newDailyNet(inv.Terms.Fees)
 	for _, x := range t.Discounts {
 		if x.Percent.Sign() < 0 || x.Amount.Sign() < 0 {
 			return net, fmt.Errorf("read terms: discount %q is below zero", x.Name)
 		}
-		line(LineDiscount, x.Name, "", x.Of(b, net).Neg())
+		amount := x.Of(b, net)
+		if x.Days != (Days{}) {
+			var err error
+			if amount, err = daily.take(b, x, net); err != nil {
+				return net, err
+			}
+		}
+		line(LineDiscount, x.lineName(), "", amount.Neg())
 	}
 	if len(t.Funds) == 0 {
 		return net, nil

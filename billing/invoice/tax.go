@@ -27,6 +27,8 @@ type Taxed struct {
 // Note returns a remark to print after the tax's rate, or "".
 func (t Tax) Note() string {
 	switch {
+	case t.Invoice != "" && t.Base == "":
+		return ", as on " + t.Invoice
 	case t.Invoice != "":
 		return " of " + Grouped(t.Base) + ", as on " + t.Invoice
 	case t.Base != "":

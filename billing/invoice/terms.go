@@ -37,6 +37,8 @@ type Terms struct {
 	Interim   bool       `json:"interim,omitempty"`
 	Discounts []Discount `json:"discounts,omitempty"` // each of what those before it leave
 	Funds     []Fund     `json:"funds,omitempty"`
+	// Stored is set if the customer has stored terms. Of restated times, only those without an invoice have it.
+	Stored *StoredTerms `json:"stored,omitempty"`
 	// Opening is set if the book prices a recurring meter. See Carry.
 	Opening *Opening `json:"opening,omitempty"`
 	// SellerCosts are the money meters that the usage reports and the book does not price. They are not sold.

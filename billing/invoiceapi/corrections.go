@@ -11,6 +11,8 @@ import (
 	"github.com/creto-systems/creto/billing/invoice"
 	"github.com/creto-systems/creto/billing/invoicing"
 	"github.com/creto-systems/creto/ledger/level"
+	"github.com/creto-systems/creto/meter/customer"
+	"github.com/creto-systems/creto/meter/versions"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
@@ -67,7 +69,7 @@ func (r *restater) warn(code invoicing.Code, format string, args ...any) {
 }
 
 func (r *restater) earlier(ctx context.Context) (_ *invoicing.Earlier, err error) {
-	out := &invoicing.Earlier{Known: r.info.GetTreeSize()}
+	out := &invoicing.Earlier{Known: r.info.GetTreeSize(), Terms: customer.LookupTerms(r.view, r.customer, versions.Latest)}
 	if r.upgrade, err = r.finalizedAt(); err != nil {
 		return nil, err
 	}

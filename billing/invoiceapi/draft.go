@@ -27,7 +27,7 @@ type batch struct {
 	*session
 	options       *options
 	includeIssued bool
-	keepsTaxes    bool // each draft gets the rates of its customer's last invoice
+	keepsTaxes    bool // a draft without stored rates gets those of its customer's last invoice
 	// emit receives each result, with its invoice if it has one.
 	emit func(*cretov1.InvoiceResult, *invoice.Invoice) error
 }
@@ -360,7 +360,7 @@ func (b *batch) finish(ctx context.Context, j *job) error {
 	r := j.result()
 	r.Warnings = j.warnings
 	r.NothingToBill = len(inv.Items)+len(inv.Unpriced)+len(inv.Terms.Fees)+len(inv.Terms.Restated) == 0 && inv.Terms.Billed == nil && !inv.SettlesFunds()
-	if b.keepsTaxes && !r.NothingToBill {
+	if b.keepsTaxes && !r.NothingToBill && !inv.StoredTerms().HasTaxes() {
 		if err := b.keepTaxes(ctx, j, inv); err != nil {
 			return err
 		}

@@ -247,6 +247,7 @@ func (p *prover) records(ctx context.Context, who nhi.ID, meters []string, end u
 		zones = append(zones, c.Zone)
 		return add(index)
 	})
+	customer.Terms.Leaves(p.view, who[:], 0, add)
 	subscriptions, err := p.client.subscriptionsOf(ctx, who)
 	for _, sub := range subscriptions {
 		versions.Table[customer.Subscription](customer.TableSubscription).Back(p.view, sub.GetId(), end-1, func(s *customer.Subscription, index uint64) bool {

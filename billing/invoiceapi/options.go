@@ -23,6 +23,7 @@ func parseOptions(period string, p *cretov1.InvoiceOptions) (o *options, err err
 	o = &options{InvoiceOptions: p, template: invoicing.DraftRequest{
 		Details: invoice.Details{Seller: p.GetSeller(), Buyer: p.GetBuyer(), Due: p.GetDue(), Note: p.GetNote()},
 		Interim: p.GetInterim(), OnePeriod: p.GetOnePeriod(), LeaveReversed: p.GetLeaveReversed(),
+		NoTax: noTax(p.GetTaxes()), OverrideTerms: p.GetOverrideTerms(),
 	}}
 	switch {
 	case period != "" && p.FromNs != nil:

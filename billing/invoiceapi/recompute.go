@@ -95,6 +95,8 @@ func (r *restater) compute(ctx context.Context, x *stretch, b *basis, funds []in
 	}
 	if x.doc != nil {
 		t.Interim, t.Discounts, t.Fees = x.doc.Terms.Interim, x.doc.Terms.Discounts, append(t.Fees, invoicing.ExtraFees(x.doc)...)
+	} else if t.Stored = r.storedTerms(x); t.Stored != nil {
+		t.Discounts = t.Stored.Discounts
 	}
 	draft := invoice.NewDraft(invoice.AllCharges(book, t))
 	if err := draft.Define(meters); err != nil {

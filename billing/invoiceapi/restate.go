@@ -26,6 +26,8 @@ type statement struct {
 
 	restated bool // by a later invoice, which has these prices
 	rates    statedRates
+
+	termsVersion uint32 // of the customer's stored terms, if it is restated; 0 if it had none
 }
 
 // ownStatement returns what an invoice says about its own time.
@@ -200,7 +202,7 @@ func (r *restater) readStatements(ctx context.Context, list []*stretch, open []i
 		}
 		r.eachRestatement(x, func(on *invoice.Invoice, y *invoice.Restatement) {
 			if y.Terms != nil && y.Invoice == x.record.GetNumber() && y.From.UnixNano() == x.from && y.To.UnixNano() == x.to && len(y.Balances) == len(y.Terms.Funds) {
-				x.last = statement{y.Owed, feesOf(y.Terms), y.Terms.Funds, y.Terms.Shifts, y.Balances, append(slices.Clip(x.last.unpriced), y.Unpriced...), true, ratesOn(on, y.Inputs(on.Tenant))}
+				x.last = statement{y.Owed, feesOf(y.Terms), y.Terms.Funds, y.Terms.Shifts, y.Balances, append(slices.Clip(x.last.unpriced), y.Unpriced...), true, ratesOn(on, y.Inputs(on.Tenant)), y.Terms.StoredVersion()}
 			}
 		})
 		if x.billedFrom == 0 {

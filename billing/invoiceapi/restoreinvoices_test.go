@@ -7,12 +7,15 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/creto-systems/creto/billing"
 	"github.com/creto-systems/creto/billing/invoice"
 	"github.com/creto-systems/creto/ledger/ledgertest"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
 // seller makes random usage, billing records and invoices, one step every 12 hours. Two sellers with
@@ -25,13 +28,14 @@ type seller struct {
 	wallets   map[nhi.ID]bool
 	usage     []ledgertest.Signed // that is not reversed
 	invoices  []*invoice.Invoice
-	numbers   map[string]bool // of all clusters
+	numbers   map[string]bool   // of all clusters
+	terms     map[nhi.ID]uint32 // versions
 }
 
 func newSeller(t *testing.T, seed uint64) *seller {
 	s := &seller{
 		disaster: newDisaster(t), random: rand.New(rand.NewPCG(seed, 121)),
-		plans: make(map[nhi.ID]bool), wallets: make(map[nhi.ID]bool), numbers: make(map[string]bool),
+		plans: make(map[nhi.ID]bool), wallets: make(map[nhi.ID]bool), numbers: make(map[string]bool), terms: make(map[nhi.ID]uint32),
 	}
 	s.customers = []nhi.ID{s.acme}
 	s.setPrice("2026-01-01", 4)
@@ -89,6 +93,12 @@ func (s *seller) step(n int) {
 		s.do(kind.FundTopUp, kind.TopUpBody{Fund: who, Amount: 1000, Price: 900})
 	case action == 3 && pick%3 == 0:
 		s.setPrice(now.AddDate(0, 0, 1).Format(time.DateOnly), 5+n)
+	case action == 3:
+		s.terms[who]++
+		s.do(kind.CustomerTerms, kind.TermsBody{
+			Customer: who, Version: s.terms[who], DaysToPay: new(uint16(pick % 60)), Taxes: []kind.TaxRate{{Name: "VAT", Percent: fmt.Sprint(pick % 25)}},
+			Discounts: []kind.Discount{percentOff("loyalty", fmt.Sprint(1+pick%50), now.AddDate(0, 0, -pick%40).UnixNano(), 0)},
+		})
 	case action == 4 && len(s.usage) > 0:
 		i := pick % len(s.usage)
 		s.reverse(s.Submit(s.usage[i])[0].Index, "a mistake") // a replay returns the index
@@ -105,6 +115,16 @@ func (s *seller) step(n int) {
 		e.Event.ClientTime -= int64(pick%4/3) * int64(5*24*time.Hour)
 		s.send(e)
 		s.usage = append(s.usage, e)
+	}
+}
+
+// verifyCreditNotes checks the evidence of each credit note whose invoice still has its document.
+func (s *seller) verifyCreditNotes() {
+	for number := range s.numbers {
+		_, err := s.service.GetCreditNote(s.t.Context(), &cretov1.GetCreditNoteRequest{Tenant: s.Tenant[:], Number: number})
+		if status.Code(err) != codes.NotFound {
+			s.creditNote(number)
+		}
 	}
 }
 
@@ -162,6 +182,7 @@ func TestInvoicesEqualThoseWithoutTheDisaster(t *testing.T) {
 			if diff := cmp.Diff(undisturbed.books(), s.books()); diff != "" {
 				t.Errorf("invoices (-want +got):\n%s", diff)
 			}
+			s.verifyCreditNotes()
 			for _, inv := range s.invoices {
 				if row := s.row(inv.Details.Number); row.Recorded != nil || row.State == billing.Void {
 					continue

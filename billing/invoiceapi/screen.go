@@ -10,7 +10,9 @@ import (
 	"github.com/creto-systems/creto/billing"
 	"github.com/creto-systems/creto/billing/invoice"
 	"github.com/creto-systems/creto/billing/invoicing"
+	"github.com/creto-systems/creto/meter/customer"
 	"github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/meter/versions"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
@@ -59,6 +61,9 @@ func (s *session) screen(body *kind.InvoiceBody, inv *invoice.Invoice) error {
 	}
 	if _, overlaps := billing.BilledFor(s.view, body.Customer, body.From, body.To); overlaps {
 		return nil // Apply refuses it, and names the invoice
+	}
+	if terms := customer.LookupTerms(s.view, body.Customer, versions.Latest); terms != nil && terms.Version != inv.Terms.StoredVersion() {
+		return errors.New("the customer's terms have changed since the draft was made; make the invoice again")
 	}
 	if number, ok := billing.IssuedSince(s.view, body.Customer, inv.Terms.Known); ok {
 		return fmt.Errorf("invoice %s was issued since the draft was made, and both could settle the same months; make the invoice again", number)

@@ -127,7 +127,7 @@ func Run(ctx context.Context, cfg Config, req *cretov1.DraftInvoicesRequest) (ou
 	return outcomes, nil
 }
 
-// Download writes the files of one issued invoice. inv is its document, or nil to use the stored one.
+// Download writes the files of one issued invoice or credit note. inv is an invoice's document, or nil to use the stored one.
 func Download(ctx context.Context, cfg Config, number string, inv *invoice.Invoice) (*Outcome, error) {
 	r, err := newRun(cfg, nil)
 	if err != nil {
@@ -136,6 +136,9 @@ func Download(ctx context.Context, cfg Config, number string, inv *invoice.Invoi
 	record, err := invoicing.FindInvoice(ctx, cfg.Conn, cfg.Tenant, number)
 	if err != nil {
 		return nil, err
+	}
+	if inv == nil && record.GetNumber() != number {
+		return r.downloadCreditNote(ctx, number)
 	}
 	var warnings []*invoicing.Error
 	if inv == nil {
@@ -201,7 +204,7 @@ func (r *run) issuedDocument(o *Outcome, result *cretov1.InvoiceResult) *invoice
 }
 
 func (r *run) applyTaxHook(ctx context.Context, inv *invoice.Invoice) error {
-	if r.TaxHook == nil {
+	if r.TaxHook == nil || inv.StoredTerms().HasTaxes() {
 		return nil
 	}
 	_, hash, err := invoicing.Inputs(inv)

@@ -118,7 +118,9 @@ func (s *Service) check(ctx context.Context, src Source, earlier []Source) (*Che
 	case done.issued: // the ledger accepts an invoice only under a book that is in force
 		r.State, r.BookStatus = WasIssued, InForce
 	}
-	r.Unverified = slices.Concat(done.unverified(inv), unverifiedCharges(src), adjustments, restated)
+	stated := *inv
+	stated.Details = given.Details
+	r.Unverified = slices.Concat(done.unverified(&stated), unverifiedCharges(src), adjustments, restated)
 	if credit := given.Details.Credit; credit != "" && !onLedger {
 		r.Unverified = append(r.Unverified, "that credit has paid "+credit+" of the total")
 	}
@@ -137,6 +139,8 @@ type checked struct {
 	subscriptions         map[string]bool // by ID: the fees of these
 	restated              map[int]bool    // by position: the fees and included units of these
 
+	stored        bool                // terms.stored
+	laterTerms    bool                // the customer's terms changed between the draft and the evidence
 	periods       []invoice.Allowance // as the log's records give them, without their earlier use
 	aboutIncluded string              // what is unverified of the included units
 }
@@ -163,7 +167,6 @@ func (c *checked) unverified(inv *invoice.Invoice) (list []string) {
 		note(len(t.Prices) > 0, "when each price book applies to the customer")
 		note(t.Opening != nil, "the levels of recurring meters at the start of the period")
 		note(t.Billed != nil, "the part of the period that was billed before")
-		note(len(t.Discounts) > 0, "discounts")
 		note(!c.funds, "wallets and contracts")
 		note(len(t.Shifts) > 0, "by how much restated months change wallets and contracts")
 		note(t.Known != 0, "which records the invoice counts, and which it leaves to the next one (terms.known)")
@@ -171,9 +174,7 @@ func (c *checked) unverified(inv *invoice.Invoice) (list []string) {
 		note(t.EventTime != nil, "until when late usage counts on this invoice (terms.event_time)")
 		note(len(t.SellerCosts) > 0, "which meters are the issuer's costs, and are not billed (terms.seller_costs)")
 	}
-	for _, tax := range inv.Taxes {
-		note(true, "tax rate %q (%s%%)", tax.Name, tax.Percent)
-	}
+	list = append(list, c.unverifiedTerms(inv)...)
 	note(!c.issued, "number, dates, seller, buyer and note")
 	return list
 }

@@ -21,12 +21,16 @@ const MaxSize = 256 << 20
 
 // Parse decodes an invoice document. It rejects unknown fields and versions.
 func Parse(text []byte) (*invoice.Invoice, error) {
+	return parseDocument(text, func(inv *invoice.Invoice) int { return inv.Version })
+}
+
+func parseDocument[T any](text []byte, versionOf func(*T) int) (*T, error) {
 	// Other programs must see the values that are verified. So a repeated key, a key in another
 	// case and text after the document are errors, although encoding/json accepts them.
-	inv := new(invoice.Invoice)
+	document := new(T)
 	options := jsonv2.JoinOptions(json.DefaultOptionsV1(), jsontext.AllowDuplicateNames(false), jsonv2.MatchCaseInsensitiveNames(false))
-	if err := jsonv2.Unmarshal(text, inv, options, jsonv2.RejectUnknownMembers(true)); err != nil {
-		if jsonv2.Unmarshal(text, new(invoice.Invoice), options) == nil {
+	if err := jsonv2.Unmarshal(text, document, options, jsonv2.RejectUnknownMembers(true)); err != nil {
+		if jsonv2.Unmarshal(text, new(T), options) == nil {
 			return nil, newError(Invalid, "%w; the field is misspelled or %w", err, verify.ErrNewerVersion)
 		}
 		if e, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
@@ -34,18 +38,18 @@ func Parse(text []byte) (*invoice.Invoice, error) {
 		}
 		return nil, newError(Invalid, "%w", err)
 	}
-	if inv.Version > invoice.Version {
-		return nil, newError(Invalid, "unsupported version %d: it %w", inv.Version, verify.ErrNewerVersion)
+	switch version := versionOf(document); {
+	case version > invoice.Version:
+		return nil, newError(Invalid, "unsupported version %d: it %w", version, verify.ErrNewerVersion)
+	case version != invoice.Version:
+		return nil, newError(Invalid, "unsupported version %d", version)
 	}
-	if inv.Version != invoice.Version {
-		return nil, newError(Invalid, "unsupported version %d", inv.Version)
-	}
-	return inv, nil
+	return document, nil
 }
 
-// Marshal encodes an invoice document.
-func Marshal(inv *invoice.Invoice) ([]byte, error) {
-	b, err := json.MarshalIndent(inv, "", "  ")
+// Marshal encodes an invoice or a credit note.
+func Marshal[T invoice.Invoice | invoice.CreditNote](document *T) ([]byte, error) {
+	b, err := json.MarshalIndent(document, "", "  ")
 	if err != nil {
 		return nil, err
 	}

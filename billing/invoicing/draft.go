@@ -23,7 +23,11 @@ type DraftRequest struct {
 	Prices  []invoice.Pricing // see invoice.Terms; needs a customer
 	Details invoice.Details   // Buyer defaults to the customer's name, address and tax ID
 	Taxes   []price.Tax
+	NoTax   bool // the caller asks for no tax, or only for that of TaxHook
 	TaxHook TaxHook
+	// OverrideTerms applies the taxes and the due date that the request sets even if the customer has
+	// stored ones. Otherwise they are defaults.
+	OverrideTerms bool
 	// OnePeriod treats the log as one billing period even if it spans several months.
 	OnePeriod bool
 	// PlaceAccounts sets invoice.Pricing.Below in terms that have their usage. It can be nil.
@@ -98,7 +102,7 @@ func (s *Service) Prepare(ctx context.Context, req *DraftRequest) (*invoice.Draf
 		if err := SetOpening(ctx, req.Log, req.Book, meters, terms); err != nil {
 			return nil, err
 		}
-		terms.Discounts = req.Discounts
+		s.applyStored(req, terms)
 		terms.Fees = append(terms.Fees, req.ExtraFees...)
 	} else if len(req.ExtraFees)+len(req.Discounts) > 0 || req.Interim {
 		return nil, newError(NoCustomer, "extra lines, discounts and interim invoices require a customer")

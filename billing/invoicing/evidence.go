@@ -46,6 +46,9 @@ func OpenEvidence(file io.ReaderAt, inv *invoice.Invoice, trust *verify.Trust) (
 	if e.header, _, err = e.open(); err != nil {
 		return nil, err
 	}
+	if len(e.header.Invoice) > 0 {
+		return nil, newError(RecordMismatch, "the evidence is for a credit note, and not for an invoice")
+	}
 	if e.Report, err = verify.VerifyEventProof(e.header.Proof, trust, verify.Options{Now: time.Now(), Expect: verify.Expect{Tenant: &period.Tenant}}); err != nil {
 		return nil, err
 	}

@@ -44,6 +44,8 @@ type EvidenceHeader struct {
 	Rules map[string][]byte `cbor:"5,keyasint,omitempty"`
 	// Restated says that the file has the events of the months that the invoice restates.
 	Restated bool `cbor:"6,keyasint,omitempty"`
+	// Invoice is set in the evidence of a credit note. It is the corrected invoice, from Compress.
+	Invoice []byte `cbor:"7,keyasint,omitempty"`
 }
 
 // AppendEvidenceHeader appends the start of an evidence file to dst.

@@ -16,7 +16,7 @@ import (
 // IsRecord reports whether events of a kind determine the terms of invoices.
 func IsRecord(name string) bool {
 	switch name {
-	case kind.MeterDefine, kind.MeterRetire, kind.CustomerSet, kind.PlanSet,
+	case kind.MeterDefine, kind.MeterRetire, kind.CustomerSet, kind.CustomerTerms, kind.PlanSet,
 		kind.SubscriptionSet, kind.SubscriptionPause, kind.SubscriptionResume, kind.SubscriptionCancel,
 		kind.FundOpen, kind.FundTopUp, kind.FundClose, kind.InvoiceIssue, kind.InvoiceVoid:
 		return true
@@ -65,16 +65,24 @@ func (h *history) add(leaf *verify.Leaf, payload []byte) {
 	if !IsRecord(leaf.Kind) || !leaf.Outcome.Code.Accepted() {
 		return
 	}
-	event, err := nhi.DecodeEvent(payload)
+	r, err := recordOf(leaf, payload)
 	if err != nil { // exported without payloads
 		h.complete = false
 		return
+	}
+	h.records = append(h.records, r)
+}
+
+func recordOf(leaf *verify.Leaf, payload []byte) (record, error) {
+	event, err := nhi.DecodeEvent(payload)
+	if err != nil {
+		return record{}, err
 	}
 	at := leaf.Time
 	if _, again := nhi.LostUsageIndex(leaf.Token); again { // see meter.OriginalStamp
 		at = min(at, event.ClientTime)
 	}
-	h.records = append(h.records, record{leaf.Kind, leaf.Index, at, leaf.Outcome.Detail, slices.Clone(event.Body)})
+	return record{leaf.Kind, leaf.Index, at, leaf.Outcome.Detail, slices.Clone(event.Body)}, nil
 }
 
 // recordingLog collects the history of a log while it is read.
@@ -99,6 +107,9 @@ func (h *history) check(ctx context.Context, inv *invoice.Invoice, src Source, d
 	period := src.Log.Header()
 	confirmed, err := h.checkMeters(inv, invoice.Meters(invoice.AllCharges(src.Book, inv.Terms)), period)
 	if done.meters = done.meters || confirmed; err != nil || inv.Terms == nil {
+		return err
+	}
+	if err := h.checkStored(inv, done); err != nil {
 		return err
 	}
 	if err := h.checkFeePrices(inv); err != nil || !h.complete {

@@ -247,10 +247,18 @@ func issueBody(inv *invoice.Invoice) (*kind.InvoiceBody, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &kind.InvoiceBody{
+	body := &kind.InvoiceBody{
 		SHA256: inv.Hash(), Customer: customer, From: ref.from, To: ref.to, First: inv.Log.First, End: inv.Log.End, Book: ref.book, Currency: inv.Currency, Total: total,
 		Funds: funds, Interim: inv.Terms.Interim, Refund: refund, Prices: prices,
-	}, nil
+	}
+	if inv.Terms.Finalized != nil { // the record has no due date below level.CustomerTerms
+		if _, err := time.Parse(time.DateOnly, inv.Details.Due); err == nil {
+			body.Due = inv.Details.Due
+		} else if inv.Details.Due == "" {
+			body.DaysToPay = inv.Details.DaysToPay
+		}
+	}
+	return body, nil
 }
 
 func issueDate(ns int64) string { return time.Unix(0, ns).UTC().Format(time.DateOnly) }

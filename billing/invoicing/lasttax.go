@@ -18,12 +18,12 @@ import (
 )
 
 // LastTaxes returns a hook that gives an invoice the rates of the one that its customer was issued
-// last. That one can be void, so that billing a period again keeps its tax. The hook lists the
-// tenant's invoices once, and is not safe for concurrent use.
+// last, unless the customer has stored rates. That one can be void, so that billing a period again keeps
+// its tax. The hook lists the tenant's invoices once, and is not safe for concurrent use.
 func (s *Service) LastTaxes() TaxHook {
 	var history *TaxHistory
 	return func(ctx context.Context, inv *invoice.Invoice) (taxes []price.Tax, err error) {
-		if inv.Terms == nil {
+		if inv.Terms == nil || inv.StoredTerms().HasTaxes() {
 			return nil, nil
 		}
 		tenant, err := nhi.ParseID(inv.Tenant)

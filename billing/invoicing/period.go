@@ -102,8 +102,8 @@ func (s *Service) checkTenantMonth(req *DraftRequest) error {
 	return nil
 }
 
-// billingZone returns a customer's zone, or the tenant's if it has none.
-func billingZone(ctx context.Context, cl Client, tenant nhi.ID, zone string) (*time.Location, error) {
+// BillingZone returns a customer's zone, or the tenant's if it has none.
+func BillingZone(ctx context.Context, cl Client, tenant nhi.ID, zone string) (*time.Location, error) {
 	if zone == "" {
 		r, err := cretov1.NewIdentityServiceClient(cl).GetTenant(ctx, &cretov1.GetTenantRequest{Tenant: tenant[:]})
 		if err != nil {
@@ -124,7 +124,7 @@ func CustomerZone(ctx context.Context, cl Client, tenant, customer nhi.ID) (*tim
 	if err != nil {
 		return nil, err
 	}
-	return billingZone(ctx, cl, tenant, r.GetCustomer().GetZone())
+	return BillingZone(ctx, cl, tenant, r.GetCustomer().GetZone())
 }
 
 // listInvoices returns all invoices of a customer.

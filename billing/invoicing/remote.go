@@ -51,6 +51,9 @@ func (req *DraftRequest) SetOptions(o *cretov1.InvoiceOptions) {
 	if req.Book != nil {
 		o.Book = string(req.Book.Canonical())
 	}
+	if o.OverrideTerms = req.OverrideTerms; req.NoTax && len(req.Taxes) == 0 {
+		o.Taxes = []*cretov1.InvoiceRate{{Name: "none"}}
+	}
 	for _, t := range req.Taxes {
 		o.Taxes = append(o.Taxes, &cretov1.InvoiceRate{Name: t.Name, Percent: t.Percent.String()})
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/creto-systems/creto/billing/invoice"
+	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/meter/price"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
@@ -20,6 +21,7 @@ type Earlier struct {
 	Billed     []invoice.Allowance   `json:"billed,omitempty"` // of the part that was billed before
 	Restated   []invoice.Restatement `json:"restated,omitempty"`
 	Shifts     []invoice.Shift       `json:"shifts,omitempty"`
+	Terms      *kind.TermsBody       `json:"terms,omitempty"` // the customer's, as of Known
 }
 
 // fetchEarlier has the cluster restate the months before a draft, which bills from a time on.

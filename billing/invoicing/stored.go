@@ -83,14 +83,19 @@ func BookStored(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.I
 
 // Pack encodes an invoice as the addendum of its issue event. It returns nil if that is too large.
 func Pack(inv *invoice.Invoice) []byte {
+	if packed := Compress(inv); len(packed) <= nhi.MaxLargeAddendumBytes {
+		return packed
+	}
+	return nil
+}
+
+// Compress returns an invoice as compressed JSON, or nil if it exceeds MaxDocument.
+func Compress(inv *invoice.Invoice) []byte {
 	text, err := json.Marshal(inv)
 	if err != nil || len(text) > MaxDocument {
 		return nil
 	}
-	if packed := gzipbytes.Compress(text); len(packed) <= nhi.MaxLargeAddendumBytes {
-		return packed
-	}
-	return nil
+	return gzipbytes.Compress(text)
 }
 
 // Unpack decodes the addendum of an issue event. It returns nil unless that is the issued invoice.

@@ -57,7 +57,7 @@ func (s *Service) fetchTerms(ctx context.Context, req *DraftRequest, meters []ag
 		if nobody > 0 {
 			s.warn(NoPayer, "%w", NoPayerWarning(nobody))
 		}
-		loc, err := billingZone(ctx, cl, h.Tenant, r.GetCustomer().GetZone())
+		loc, err := BillingZone(ctx, cl, h.Tenant, r.GetCustomer().GetZone())
 		if err != nil {
 			return err
 		}
@@ -81,6 +81,7 @@ func (s *Service) fetchTerms(ctx context.Context, req *DraftRequest, meters []ag
 			return err
 		}
 		t.Known, t.Finalized, t.Without, t.Restated, t.Shifts = earlier.Known, earlier.Finalized, earlier.Reversed, earlier.Restated, earlier.Shifts
+		t.Stored = invoice.ResolveTerms(earlier.Terms, book.Currency, h.From, cmp.Or(until, h.From), h.To)
 		if t.Finalized != nil {
 			t.EventTime = invoice.NewEventTime(*t.Finalized, h.From, h.To, used.Arrived)
 		}

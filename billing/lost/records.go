@@ -17,7 +17,7 @@ import (
 // that it was made of would be refunded by the next one.
 func isRecord(name string) bool {
 	switch name {
-	case kind.CustomerSet, kind.CustomerAssign, kind.PlanSet,
+	case kind.CustomerSet, kind.CustomerAssign, kind.CustomerTerms, kind.PlanSet,
 		kind.SubscriptionSet, kind.SubscriptionPause, kind.SubscriptionResume, kind.SubscriptionCancel,
 		kind.MeterDefine, kind.MeterRetire, kind.ImportUsage,
 		kind.BookPropose, kind.BookStore, kind.BookMark, kind.BookActivate, kind.BookReject,

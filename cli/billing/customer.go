@@ -18,6 +18,7 @@ import (
 	"github.com/creto-systems/creto/cli/cmdenv"
 	"github.com/creto-systems/creto/cli/exit"
 	"github.com/creto-systems/creto/cli/signing"
+	"github.com/creto-systems/creto/meter/customer"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
@@ -78,7 +79,7 @@ func NewCustomerCmd(env *cmdenv.Env) *cobra.Command {
 		`A customer pays for the usage of one account and its descendants. Usage can also name a customer by
 an external ID (creto usage add --external-customer). Usage with an unknown external ID is held
 until you assign it.`,
-		newCustomerCreateCmd(env), newCustomerUpdateCmd(env), newCustomerListCmd(env), newCustomerShowCmd(env), newCustomerPayerCmd(env), newCustomerUnassignedCmd(env), newCustomerAssignCmd(env))
+		newCustomerCreateCmd(env), newCustomerUpdateCmd(env), newCustomerListCmd(env), newCustomerShowCmd(env), newCustomerBalanceCmd(env), newCustomerPayerCmd(env), newCustomerUnassignedCmd(env), newCustomerAssignCmd(env))
 }
 
 // personalFlags are those of what is kept beside the log.
@@ -94,6 +95,7 @@ func personalFlags(c *cobra.Command, p *names.Personal) {
 func newCustomerCreateCmd(env *cmdenv.Env) *cobra.Command {
 	var b kind.CustomerBody
 	var p names.Personal
+	var flags termsFlags
 	c := &cobra.Command{
 		Use: "create [ACCOUNT]", Short: "Create a customer",
 		Long: `Create a customer who pays for an account and its descendants. Without ACCOUNT, the command creates
@@ -103,7 +105,9 @@ Personal data is stored outside the log and can be erased. The log keeps a diges
 ID, so a reader who guesses an ID can confirm it; prefer random IDs.
 
 Signed by the tenant's authority or a tenant admin (--as), or under a delegation that allows
-customer.set on the root account.`,
+customer.set on the root account.
+
+` + termsHelp,
 		Example: "  creto customer create --name Acme --currency EUR\n  creto customer create sales --name Acme --currency EUR --external-id cus_81",
 		Args:    cmdenv.OptionalArg,
 		RunE: func(c *cobra.Command, args []string) error {
@@ -128,19 +132,23 @@ customer.set on the root account.`,
 				return exit.UsageError(err)
 			}
 			return signing.Act(c.Context(), env, signing.ByAuthority, func(ctx context.Context, w *signing.Actor) error {
+				terms, err := flags.next(ctx, env, w, &b, &kind.TermsBody{Customer: b.ID})
 				switch {
+				case err != nil:
+					return err
 				case len(args) == 0:
-					return createWithAccount(ctx, env, w, kind.AccountBody{ID: b.Account, Type: "org"}, p.Name, &b, &p)
+					return createWithAccount(ctx, env, w, kind.AccountBody{ID: b.Account, Type: "org"}, p.Name, &b, &p, terms)
 				case !account.Exists:
-					return createWithAccount(ctx, env, w, account.Body(), account.Name, &b, &p)
+					return createWithAccount(ctx, env, w, account.Body(), account.Name, &b, &p, terms)
 				}
-				return setCustomer(ctx, env, w, &b, &p, nil)
+				return setCustomer(ctx, env, w, &b, &p, nil, terms)
 			})
 		},
 	}
 	c.Flags().StringVar(&b.Currency, "currency", "", "invoice currency, such as EUR or USD")
 	c.Flags().StringVar(&b.Zone, "zone", "", "time zone of billing periods (default: the tenant's)")
 	personalFlags(c, &p)
+	flags.register(c)
 	return c
 }
 
@@ -153,66 +161,85 @@ func newAccountID(ctx context.Context, env *cmdenv.Env, name string) (nhi.ID, er
 }
 
 // createWithAccount creates a customer's account, and then the customer.
-func createWithAccount(ctx context.Context, env *cmdenv.Env, w *signing.Actor, a kind.AccountBody, name string, b *kind.CustomerBody, p *names.Personal) error {
+func createWithAccount(ctx context.Context, env *cmdenv.Env, w *signing.Actor, a kind.AccountBody, name string, b *kind.CustomerBody, p *names.Personal, terms *kind.TermsBody) error {
 	body, err := a.Encode()
 	if err != nil {
 		return err
 	}
-	var account, customer *creto.Result
+	var account, created *creto.Result
 	err = w.Together(func() (err error) {
 		if account, err = w.Do(ctx, kind.Account, body, append(cmdenv.NameAddendum(name), creto.WithAccount(cmp.Or(a.Parent, w.Tenant())))...); err != nil {
 			return err
 		}
 		env.ForgetNames()
-		customer, err = signCustomer(ctx, w, b, p, nil)
+		created, err = signCustomer(ctx, w, b, p, nil, terms)
 		return err
 	})
 	if err == nil {
-		return printCustomer(env, b, p, customer)
+		return printCustomer(ctx, env, w, b, p, created, terms)
 	}
-	if account != nil && account.Index > 0 && account.Err() == nil {
+	if isCommitted(account) && !isCommitted(created) {
 		env.Infof("account %q was created; to try again, name it: creto customer create %s …", name, b.Account)
 	}
 	return err
 }
 
-func setCustomer(ctx context.Context, env *cmdenv.Env, w *signing.Actor, b *kind.CustomerBody, p *names.Personal, known []nhi.Digest) error {
-	r, err := signCustomer(ctx, w, b, p, known)
+func isCommitted(r *creto.Result) bool { return r != nil && r.Index > 0 && r.Err() == nil }
+
+func setCustomer(ctx context.Context, env *cmdenv.Env, w *signing.Actor, b *kind.CustomerBody, p *names.Personal, known []nhi.Digest, terms *kind.TermsBody) error {
+	var r *creto.Result
+	err := w.Together(func() (err error) {
+		r, err = signCustomer(ctx, w, b, p, known, terms)
+		return err
+	})
 	if err != nil {
 		return err
 	}
-	return printCustomer(env, b, p, r)
+	return printCustomer(ctx, env, w, b, p, r, terms)
 }
 
-// signCustomer signs a customer with the external ids that it has and those that are new.
-func signCustomer(ctx context.Context, w *signing.Actor, b *kind.CustomerBody, p *names.Personal, known []nhi.Digest) (*creto.Result, error) {
+// signCustomer signs a customer with the external ids that it has and those that are new, and then its
+// terms unless they are nil.
+func signCustomer(ctx context.Context, w *signing.Actor, b *kind.CustomerBody, p *names.Personal, known []nhi.Digest, terms *kind.TermsBody) (*creto.Result, error) {
 	b.Externals = invoicing.ExternalDigests(w.Tenant(), p.ExternalIDs, known...)
 	body, err := b.Encode()
 	if err != nil {
 		return nil, exit.UsageError(err)
 	}
-	return w.Do(ctx, kind.CustomerSet, body, append(p.Addendum(), creto.WithAccount(w.Tenant()))...)
+	r, err := w.Do(ctx, kind.CustomerSet, body, append(p.Addendum(), creto.WithAccount(w.Tenant()))...)
+	if err != nil {
+		return r, err
+	}
+	if err := signTerms(ctx, w, terms); err != nil {
+		return r, fmt.Errorf("customer %s is set, but not its terms: %w", b.ID, err)
+	}
+	return r, nil
 }
 
-func printCustomer(env *cmdenv.Env, b *kind.CustomerBody, p *names.Personal, r *creto.Result) error {
-	return env.PrintObject(customerView{
+func printCustomer(ctx context.Context, env *cmdenv.Env, w *signing.Actor, b *kind.CustomerBody, p *names.Personal, r *creto.Result, terms *kind.TermsBody) error {
+	v := customerView{
 		ID: b.ID.String(), Account: b.Account.String(), Currency: b.Currency, Zone: b.Zone, Name: p.Name, Email: p.Email, Address: p.Address, TaxID: p.TaxID,
 		ExternalIDs: p.ExternalIDs, Digests: cmdenv.Map(b.Externals, func(d nhi.Digest) string { return hex.EncodeToString(d[:]) }), Since: cmdenv.Count(r.Index),
-	})
+	}
+	return printWithTerms(ctx, env, w.Client, w.Tenant(), v, terms)
 }
 
 func newCustomerUpdateCmd(env *cmdenv.Env) *cobra.Command {
 	var p names.Personal
 	var zone string
 	var drop []string
+	var flags termsFlags
 	c := &cobra.Command{
-		Use: "update CUSTOMER", Short: "Update a customer's details, time zone or external IDs",
+		Use: "update CUSTOMER", Short: "Update a customer's details, terms, time zone or external IDs",
 		Long: `Update a customer. A name, address or tax ID that you omit is copied from the previous version, so
 the update is refused if you cannot read them. "creto erase subject CUSTOMER" erases every copy.
 
-External IDs remain until you drop them. The account and currency cannot change.`,
-		Example: "  creto customer update Acme --external-id cus_82 --drop-external-id cus_81",
-		Args:    cmdenv.ExactArgs("CUSTOMER"),
+External IDs remain until you drop them. The account and currency cannot change.
+
+` + termsHelp,
+		Example: "  creto customer update Acme --external-id cus_82 --drop-external-id cus_81\n" +
+			"  creto customer update Acme --discount loyalty=20% --discount-until 2027-07-01 --tax VAT=19 --days-to-pay 30",
+		Args: cmdenv.ExactArgs("CUSTOMER"),
 		RunE: func(c *cobra.Command, args []string) error {
 			id, err := resolveCustomer(c.Context(), env, args[0])
 			if err != nil {
@@ -231,6 +258,17 @@ External IDs remain until you drop them. The account and currency cannot change.
 				b := kind.CustomerBody{ID: id, Account: nhi.ID(old.GetAccount()), Currency: old.GetCurrency(), Zone: old.GetZone()}
 				if zone != "" {
 					b.Zone = zone
+				}
+				terms, err := flags.next(ctx, env, w, &b, customer.TermsOf(id, r.GetTerms()))
+				if err != nil {
+					return err
+				}
+				details := []string{"name", "email", "address", "tax-id", "zone", "external-id", "drop-external-id"}
+				if terms != nil && !slices.ContainsFunc(details, c.Flags().Changed) { // the billing role may set only terms
+					if err := signTerms(ctx, w, terms); err != nil {
+						return err
+					}
+					return showCustomer(ctx, env, w.Client, tenant[:], id)
 				}
 				was, err := names.Fetch(ctx, w.Client, tenant[:], old.GetSinceIndex(), nil)
 				switch status.Code(err) {
@@ -263,13 +301,14 @@ External IDs remain until you drop them. The account and currency cannot change.
 						p.ExternalIDs = append(p.ExternalIDs, text)
 					}
 				}
-				return setCustomer(ctx, env, w, &b, &p, known)
+				return setCustomer(ctx, env, w, &b, &p, known, terms)
 			})
 		},
 	}
 	c.Flags().StringVar(&zone, "zone", "", "time zone of billing periods")
 	c.Flags().StringArrayVar(&drop, "drop-external-id", nil, "external ID to remove (repeatable)")
 	personalFlags(c, &p)
+	flags.register(c)
 	return c
 }
 
@@ -301,7 +340,7 @@ func newCustomerListCmd(env *cmdenv.Env) *cobra.Command {
 
 func newCustomerShowCmd(env *cmdenv.Env) *cobra.Command {
 	return &cobra.Command{
-		Use: "show CUSTOMER", Short: "Show a customer and its assigned usage",
+		Use: "show CUSTOMER", Short: "Show a customer, its terms and its assigned usage",
 		Example: "  creto customer show Acme\n  creto customer show Acme -o json", Args: cmdenv.ExactArgs("CUSTOMER"),
 		RunE: func(c *cobra.Command, args []string) error {
 			id, err := resolveCustomer(c.Context(), env, args[0])
@@ -309,30 +348,34 @@ func newCustomerShowCmd(env *cmdenv.Env) *cobra.Command {
 				return err
 			}
 			return env.TenantCall(c.Context(), func(ctx context.Context, cl *creto.Client, tenant []byte) error {
-				r, err := cretov1.NewCustomerServiceClient(cl).GetCustomer(ctx, &cretov1.GetCustomerRequest{Tenant: tenant, Id: id[:]})
-				if err != nil {
-					return err
-				}
-				v := customerOf(r.GetCustomer())
-				p, err := cmdenv.PersonalOf(ctx, cl, tenant, r.GetCustomer().GetSinceIndex())
-				if err != nil {
-					return err
-				}
-				v.setPersonal(p)
-				rows := []customerView{v}
-				if err := fillCustomerNames(ctx, env, cl, tenant, rows); err != nil {
-					return err
-				}
-				v = rows[0]
-				v.Held = cmdenv.Map(r.GetHeld(), func(h *cretov1.HeldAccount) heldRow {
-					return heldRow{cmdenv.IDOf(h.GetAccount()), cmdenv.Count(h.GetFirstIndex()), cmdenv.Count(h.GetLastIndex()), cmdenv.Count(h.GetEvents()), cmdenv.Count(h.GetAssignedIndex())}
-				})
-				v.Read = cmdenv.ReadOf(r.GetRead())
-				env.SayRead(r.GetRead())
-				return env.PrintObject(v)
+				return showCustomer(ctx, env, cl, tenant, id)
 			})
 		},
 	}
+}
+
+func showCustomer(ctx context.Context, env *cmdenv.Env, cl *creto.Client, tenant []byte, id nhi.ID) error {
+	r, err := cretov1.NewCustomerServiceClient(cl).GetCustomer(ctx, &cretov1.GetCustomerRequest{Tenant: tenant, Id: id[:]})
+	if err != nil {
+		return err
+	}
+	v := customerOf(r.GetCustomer())
+	p, err := cmdenv.PersonalOf(ctx, cl, tenant, r.GetCustomer().GetSinceIndex())
+	if err != nil {
+		return err
+	}
+	v.setPersonal(p)
+	rows := []customerView{v}
+	if err := fillCustomerNames(ctx, env, cl, tenant, rows); err != nil {
+		return err
+	}
+	v = rows[0]
+	v.Held = cmdenv.Map(r.GetHeld(), func(h *cretov1.HeldAccount) heldRow {
+		return heldRow{cmdenv.IDOf(h.GetAccount()), cmdenv.Count(h.GetFirstIndex()), cmdenv.Count(h.GetLastIndex()), cmdenv.Count(h.GetEvents()), cmdenv.Count(h.GetAssignedIndex())}
+	})
+	v.Read = cmdenv.ReadOf(r.GetRead())
+	env.SayRead(r.GetRead())
+	return printWithTerms(ctx, env, cl, nhi.ID(tenant), v, customer.TermsOf(id, r.GetTerms()))
 }
 
 type payerView struct {

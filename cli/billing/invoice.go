@@ -43,7 +43,7 @@ func viewInvoice(file string, inv *invoice.Invoice, book, state string) invoiceV
 func NewInvoiceCmd(env *cmdenv.Env) *cobra.Command {
 	return cmdenv.Group("invoice", "Create, issue, collect and verify invoices", invoiceHelp,
 		newInvoiceRunCmd(env), newInvoiceDownloadCmd(env), newInvoiceMakeCmd(env), newInvoiceVerifyCmd(env), newInvoiceShowCmd(env), newInvoiceRerateCmd(env),
-		newInvoiceIssueCmd(env), newInvoiceCollectCmd(env), newInvoiceListCmd(env), newInvoiceCreditCmd(env),
+		newInvoiceIssueCmd(env), newInvoiceCollectCmd(env), newInvoiceListCmd(env), newInvoiceOverdueCmd(env), newInvoiceCreditCmd(env),
 		newInvoiceMoveCmd(env, kind.InvoicePay, "pay", "Mark an invoice as paid",
 			`Mark an invoice as paid. For a negative total, this records that you have paid out the customer's
 credit, so later invoices do not use it.`),
@@ -60,7 +60,7 @@ it without a server. To bill every customer for a month:
   creto invoice run --period 2026-11 --issue --out invoices
   creto invoice verify invoices/INV-000001.json --trust trust.txt
 
-To bill one customer with a discount, extra lines or another period:
+To bill one customer with a one-time discount, extra lines or another period:
 
   creto invoice make --customer Acme --from 2026-11-01 --to 2026-12-01 --discount loyalty=10% --out november.json
   creto invoice issue november.json

@@ -77,7 +77,7 @@ var invoiceHints = map[invoicing.Code][]string{
 	invoicing.NeedsHistory:   {"let the cluster compute it: use `creto invoice run`, `creto invoice make --customer` without --log, or `creto usage cost`"},
 	invoicing.NoDocument:     {"pass the invoice's file to `creto invoice download`"},
 	invoicing.Ceiling:        {"add its price with `creto price add-model NAME --effective TIME`, backdated to before its first use, or give the ceiling an ID of your own to bill it; then compute the invoice again"},
-	invoicing.UnknownTax:     {"pass --tax NAME=PERCENT, or --tax none"},
+	invoicing.UnknownTax:     {"pass --tax NAME=PERCENT, or --tax none", "or store the customer's rates with `creto customer update CUSTOMER --tax NAME=PERCENT`"},
 	invoicing.EstimatedPrice: {"add the real price with `creto price add-model NAME --from LIST --effective TIME`, backdated to before the model's first call; then compute the invoice again"},
 	invoicing.MissingGlyph:   {strings.TrimPrefix(fontHint, "hint: ")},
 	invoicing.NoPayer:        {"find it with `creto customer unassigned` and `creto customer payer`"},

@@ -147,6 +147,9 @@ func readInvoice(path string) (*invoice.Invoice, error) {
 		return nil, exit.LocalError(fmt.Errorf("read invoice: %w", err))
 	}
 	inv, err := invoicing.Parse(text)
+	if err != nil && invoicing.IsCreditNote(text) {
+		return nil, exit.LocalError(fmt.Errorf("%s is a credit note, and not an invoice", path))
+	}
 	if err != nil {
 		return nil, exit.LocalError(fmt.Errorf("read invoice %s: %w", path, err))
 	}

@@ -29,6 +29,7 @@ type issuedRow struct {
 	Currency string         `json:"currency"`
 	Credit   string         `json:"credit_applied,omitempty"`
 	Issued   cmdenv.Instant `json:"issued"`
+	DueDate  string         `json:"due_date,omitempty" table:"-"`
 	Reason   string         `json:"reason,omitempty"`
 	Notes    []creditRow    `json:"credit_notes,omitempty"`
 	SHA256   string         `json:"sha256" table:"-"`
@@ -45,6 +46,7 @@ func (r issuedRow) QuietID() string { return r.Number }
 // issuedView is a single invoice. Its table has room for the payment's details.
 type issuedView struct {
 	issuedRow
+	DueDate       string `json:"due_date,omitempty"`
 	PaymentAmount string `json:"payment_amount,omitempty"`
 	Refunded      string `json:"refunded,omitempty"`
 	PaymentIntent string `json:"payment_intent,omitempty"`
@@ -52,7 +54,7 @@ type issuedView struct {
 
 func issuedViewOf(i *cretov1.Invoice) issuedView {
 	r := issuedRowOf(i)
-	return issuedView{r, r.PaymentAmount, r.Refunded, r.PaymentIntent}
+	return issuedView{r, r.DueDate, r.PaymentAmount, r.Refunded, r.PaymentIntent}
 }
 
 // creditRow is a credit note.
@@ -70,7 +72,7 @@ func issuedRowOf(i *cretov1.Invoice) issuedRow {
 	r := issuedRow{
 		Number: i.GetNumber(), State: i.GetState(), Customer: cmdenv.IDOf(i.GetCustomer()), From: cmdenv.InstantNs(i.GetFromNs()), To: cmdenv.InstantNs(i.GetToNs()),
 		Total: invoicing.Total(i), Credited: invoicing.FormatMoney(i.GetCredited(), i.GetCurrency()), Currency: i.GetCurrency(),
-		Issued: cmdenv.InstantNs(i.GetIssuedNs()), Reason: i.GetReason(), SHA256: cmdenv.HexOf(i.GetSha256()),
+		Issued: cmdenv.InstantNs(i.GetIssuedNs()), DueDate: i.GetDueDate(), Reason: i.GetReason(), SHA256: cmdenv.HexOf(i.GetSha256()),
 	}
 	if n := i.GetCreditApplied(); n > 0 {
 		r.Credit = invoicing.FormatMoney(n, r.Currency)
@@ -214,7 +216,8 @@ func newInvoiceCreditCmd(env *cmdenv.Env) *cobra.Command {
 	c := &cobra.Command{
 		Use: "credit NUMBER", Short: "Issue a credit note",
 		Long: `Issue a numbered credit note for part or all of an invoice. An invoice's credit notes cannot exceed
-its total. A credit note moves no money: refund a collected invoice in Stripe.
+its total. A credit note moves no money: refund a collected invoice in Stripe. The amount includes tax.
+"creto invoice download" writes the note's document, PDF and evidence.
 
 Say what the note is for, so that nothing is refunded twice. With --usage, it pays now what the next
 invoice would refund, so reverse the usage or correct the subscription first. With --goodwill, it is

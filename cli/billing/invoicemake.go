@@ -35,11 +35,12 @@ type makeOptions struct {
 	interim, onePeriod bool
 	leaveReversed      bool
 	leaveLost          bool
+	overrideTerms      bool
 	details            invoice.Details
 }
 
 func newInvoiceMakeCmd(env *cmdenv.Env) *cobra.Command {
-	var o makeOptions
+	o := makeOptions{overrideTerms: true}
 	c := &cobra.Command{
 		Use: "make", Short: "Draft an invoice for a period",
 		Long: `Draft the invoice for a period and write it to --out. Without --log, the command fetches the period
@@ -47,7 +48,10 @@ between --from and --to from the cluster (default: the current month by ledger t
 or --to, the result is a preview and cannot be issued.
 
 With --customer and no --log, only that customer's events are read, and --book defaults to the book
-of the customer's plan or the only active one. A date is then midnight in the customer's time zone.`,
+of the customer's plan or the only active one. A date is then midnight in the customer's time zone.
+
+The invoice applies the customer's stored terms. --tax, --tax-hook and --due replace them, and
+--discount adds to them or replaces a discount with its name. The invoice then says that it departs.`,
 		Example: "  creto invoice make --customer Acme\n" +
 			"  creto invoice make --log november.creto-complete --book prices.yaml --tax VAT=19 --number 2026-0117 --buyer 'Example Ltd' --out november.json",
 		Args: cmdenv.NoArgs,
@@ -88,16 +92,16 @@ of the customer's plan or the only active one. A date is then midnight in the cu
 // registerTerms adds the flags that make and run share.
 func (o *makeOptions) registerTerms(c *cobra.Command) {
 	f := c.Flags()
-	f.StringArrayVar(&o.taxes, "tax", nil, "tax as NAME=PERCENT, such as VAT=19, or none (repeatable; default: as on the customer's last invoice)")
+	f.StringArrayVar(&o.taxes, "tax", nil, "tax as NAME=PERCENT, such as VAT=19, or none (repeatable; default: the customer's stored rates, or those of its last invoice)")
 	f.StringVar(&o.taxHook, "tax-hook", "", "`program` that reads the invoice as JSON and prints the taxes to add: "+taxExample)
 	f.BoolVar(&o.leaveReversed, "leave-reversed", false, "bill and refund nothing for earlier months, such as reversed usage; no later invoice does")
 	f.BoolVar(&o.leaveLost, "leave-lost", false, "bill a customer without the events that the archive has lost, and say so on the invoice")
 	f.StringVar(&o.details.Seller, "seller", "", "seller's name and address")
-	f.StringVar(&o.details.Due, "due", "", "due date")
+	f.StringVar(&o.details.Due, "due", "", "due date, such as 2027-02-15 (default: by the customer's days to pay)")
 	f.StringVar(&o.details.Note, "note", "", "note to print on the invoice")
 }
 
-// keepsTaxes reports whether each invoice gets the rates of its customer's last one.
+// keepsTaxes reports whether each invoice gets its customer's stored rates, or those of its last invoice.
 func (o *makeOptions) keepsTaxes() bool { return len(o.taxes) == 0 && o.taxHook == "" }
 
 // onCluster reports whether the cluster can compute the invoice.
@@ -179,6 +183,7 @@ func (o *makeOptions) request(ctx context.Context, env *cmdenv.Env) (req invoici
 	if req.Taxes, err = parseTaxes(o.taxes); err != nil {
 		return req, err
 	}
+	req.NoTax, req.OverrideTerms = !o.keepsTaxes() && len(req.Taxes) == 0, o.overrideTerms
 	if req.Discounts, err = parseDiscounts(o.discounts); err != nil {
 		return req, err
 	}
@@ -234,6 +239,9 @@ func saveDraft(ctx context.Context, env *cmdenv.Env, path string, inv *invoice.I
 		if err := createInvoice(path, inv); err != nil {
 			return err
 		}
+	}
+	if parts := inv.Departures(); len(parts) > 0 {
+		env.Infof("warning: the invoice departs from the customer's stored terms, and says so: %s", strings.Join(parts, ", "))
 	}
 	bookStatus, err := newInvoicing(env).BookStatus(ctx, inv)
 	if err != nil {

@@ -57,7 +57,8 @@ three files in --out: the document (.json), a PDF, and the evidence that "creto 
 A problem with one customer does not stop the others. Fix it, then run the command again. That also
 resumes an interrupted run: no invoice is issued twice, and missing files are restored.
 
-Without --tax or --tax-hook, each customer keeps the tax rates of their last invoice.
+Each invoice applies its customer's stored terms. --tax, --tax-hook and --due apply only to customers
+whose terms have no tax rates or days to pay. Otherwise those keep the rates of their last invoice.
 
 With --issue, the tenant's authority signs, unless --as names a human with the billing role or a
 service whose delegation allows invoice.issue on the root account.
@@ -254,9 +255,9 @@ func newInvoiceDownloadCmd(env *cmdenv.Env) *cobra.Command {
 	var fonts []string
 	var withCosts bool
 	c := &cobra.Command{
-		Use: "download NUMBER|FILE", Short: "Write an issued invoice's document, PDF and evidence",
-		Long: `Write the three files of an issued invoice to --out. Pass the invoice's file if the cluster does not
-store its document, and --book if it does not store the price book.`,
+		Use: "download NUMBER|FILE", Short: "Write the document, PDF and evidence of an invoice or credit note",
+		Long: `Write the three files of an issued invoice or a credit note to --out. Pass an invoice's file if the
+cluster does not store its document, and --book if it does not store the price book.`,
 		Example: "  creto invoice download INV-000001 --out invoices", Args: cmdenv.ExactArgs("NUMBER|FILE"),
 		RunE: func(c *cobra.Command, args []string) error {
 			cfg, endStage, err := runConfig(env, dir, fonts)

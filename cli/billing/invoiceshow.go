@@ -48,7 +48,7 @@ func newInvoiceShowCmd(env *cmdenv.Env) *cobra.Command {
 ledger's record: state, total, payment and credit notes. With --as or --out, the invoice is rendered
 in one of these formats:
 
-  pdf    a printable invoice
+  pdf    a printable invoice or credit note
   html   one page, with usage by account and agent
   csv    one row per fee, and per agent and delegation chain of each item
   focus  the same rows, rounding and taxes as a FOCUS 1.2 dataset (FinOps Open Cost and Usage
@@ -74,6 +74,11 @@ in one of these formats:
 			}
 			if write == nil && isInvoiceNumber(args[0]) {
 				return showIssued(c.Context(), env, args[0])
+			}
+			if note, err := loadCreditNote(c.Context(), env, args[0]); err != nil {
+				return err
+			} else if note != nil {
+				return showCreditNote(env, note, as, out, fonts)
 			}
 			inv, err := loadInvoice(c.Context(), env, args[0])
 			if err != nil {
@@ -105,11 +110,15 @@ func addFontFlag(c *cobra.Command, fonts *[]string) {
 const fontHint = "hint: install a font that has these characters, such as Noto, or name one with --font"
 
 func writePDF(env *cmdenv.Env, fonts []string, w io.Writer, inv *invoice.Invoice) error {
+	return renderPDF(env, fonts, func(r *pdf.Renderer) ([]pdf.Warning, error) { return r.Render(w, inv) })
+}
+
+func renderPDF(env *cmdenv.Env, fonts []string, render func(*pdf.Renderer) ([]pdf.Warning, error)) error {
 	renderer, err := pdf.NewRenderer(pdf.Options{Fonts: fonts})
 	if err != nil {
 		return err
 	}
-	warnings, err := renderer.Render(w, inv)
+	warnings, err := render(renderer)
 	for _, warning := range warnings {
 		env.Infof("warning: %s", warning)
 	}
@@ -165,6 +174,7 @@ type paperView struct {
 	Currency  string        `json:"currency"`
 	Balances  []balanceLine `json:"balances,omitempty"`
 	Note      string        `json:"note,omitempty"`
+	Departs   []string      `json:"departs_from_terms,omitempty"`
 }
 
 func (v paperView) QuietID() string { return v.Total }
@@ -189,8 +199,9 @@ func (l paperLine) String() string {
 func paperOf(inv *invoice.Invoice) paperView {
 	d := inv.Details
 	v := paperView{
-		Number: d.Number, Issued: d.Issued, Due: d.Due, Seller: d.Seller, Buyer: d.Buyer, From: inv.From, To: inv.To, Lines: []paperLine{},
+		Number: d.Number, Issued: d.Issued, Due: d.DueDate(), Seller: d.Seller, Buyer: d.Buyer, From: inv.From, To: inv.To, Lines: []paperLine{},
 		Net: inv.Net, Total: inv.Total, Currency: inv.Currency, Balances: balancesOf(inv), Note: d.Note, Credit: d.Credit, AmountDue: inv.AmountDue(),
+		Taxes: cmdenv.Map(inv.Taxes, taxLine), Departs: inv.Departures(),
 	}
 	for _, f := range invoicing.Fees(inv) {
 		v.Lines = append(v.Lines, paperLine{Amount: f.Amount, Item: f.Name})
@@ -201,10 +212,11 @@ func paperOf(inv *invoice.Invoice) paperView {
 	for _, l := range inv.Lines {
 		v.Lines = append(v.Lines, paperLine{Amount: l.Amount, Item: l.Title()})
 	}
-	for _, t := range inv.Taxes {
-		v.Taxes = append(v.Taxes, paperLine{Amount: t.Amount, Item: t.Name + " " + t.Percent + " %" + t.Note()})
-	}
 	return v
+}
+
+func taxLine(t invoice.Tax) paperLine {
+	return paperLine{Amount: t.Amount, Item: t.Name + " " + t.Percent + " %" + t.Note()}
 }
 
 // balanceLine says how an invoice moves a wallet or a contract.

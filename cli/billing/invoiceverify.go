@@ -30,8 +30,9 @@ func newInvoiceVerifyCmd(env *cmdenv.Env) *cobra.Command {
 		Use: "verify INVOICE", Short: "Recompute an invoice and report any difference",
 		Long: `Recompute an invoice from its evidence file, offline. The command checks that the ledger issued
 exactly this document, that every billed event is in the log, and that the meter definitions, plan
-fees and wallet balances are the recorded ones. It reports the first figure that does not match,
-and lists under "unchecked" what rests on the issuer's statement.
+fees, stored terms and wallet balances are the recorded ones. It reports the first figure that does not
+match, and lists under "unchecked" what rests on the issuer's statement. INVOICE can also be the file
+of a credit note.
 
 An invoice contains only the charges that it uses. --book compares them with the whole price book.
 --events lists the billed events with their times, IDs and quantities.
@@ -46,6 +47,11 @@ release computed a wrong amount. Unchecked inputs do not change the exit code.`,
 			"  creto invoice verify november.json --log november.creto-complete --book prices.yaml --trust trust.txt",
 		Args: cmdenv.ExactArgs("INVOICE"),
 		RunE: func(c *cobra.Command, args []string) (err error) {
+			if note, err := readCreditNote(args[0]); err != nil {
+				return err
+			} else if note != nil {
+				return verifyCreditNote(c, env, note, args[0], evidencePath)
+			}
 			var src invoicing.Source
 			var newerCluster bool // it can record usage that this release does not count
 			var others []*price.Book
@@ -95,11 +101,7 @@ release computed a wrong amount. Unchecked inputs do not change the exit code.`,
 				}
 			}
 			view := viewInvoice(args[0], r.Invoice, r.BookStatus, r.State)
-			view.Unchecked = r.Unverified
-			pdf := strings.TrimSuffix(args[0], filepath.Ext(args[0])) + ".pdf"
-			if _, err := os.Stat(pdf); err == nil {
-				view.Unchecked = append(view.Unchecked, pdf+", which is only a rendering; compare its figures with these")
-			}
+			view.Unchecked = append(r.Unverified, uncheckedPDF(args[0])...)
 			if !r.Wrong {
 				return env.PrintObject(view)
 			}

@@ -77,12 +77,16 @@ func (s *Spend) exportChart() (*Export, error) {
 	return e, nil
 }
 
-// Export returns the invoices.
+// Export returns the invoices or the balances.
 func (p *Invoices) Export(string) (*Export, error) {
-	e := newExport("invoices", "invoice", "customer", "period", "issued", "state", "total", "credited", "currency", "payment", "refunded", "payment_intent")
+	if p.ByCustomer {
+		return p.exportBalances(), nil
+	}
+	e := newExport("invoices", "invoice", "customer", "period", "issued", "state", "total", "credited", "currency", "payment", "refunded", "payment_intent",
+		"due_date", "amount_due", "due_status")
 	for _, i := range p.Rows {
 		e.add(i.Number, i.Customer, i.Period, i.Issued.Format(time.RFC3339), i.State, i.Total.Exact, i.Credited.Exact, i.Currency,
-			i.Payment.Status, i.Payment.Refunded.Exact, i.Payment.Intent)
+			i.Payment.Status, i.Payment.Refunded.Exact, i.Payment.Intent, i.DueDate, i.AmountDue.Exact, i.DueStatus)
 	}
 	return e, nil
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/creto-systems/creto/access/names"
 	"github.com/creto-systems/creto/billing/invoice"
 	"github.com/creto-systems/creto/billing/invoicing"
+	"github.com/creto-systems/creto/billing/receivables"
 	"github.com/creto-systems/creto/meter/money"
 	"github.com/creto-systems/creto/meter/price"
 	"github.com/creto-systems/creto/nhi"
@@ -27,16 +28,21 @@ const (
 	maxInvoices = 20_000
 )
 
-// Invoices is a page of invoices, newest first.
+// Invoices is a page of invoices, newest first, or of the customers' balances.
 type Invoices struct {
 	Rows       []Invoice
+	ByCustomer bool // it has Balances instead of Rows
+	Balances   []Balance
 	Count      int
 	Prev, Next int  // page numbers; 0 if there is none
 	Truncated  bool // the tenant has more than maxInvoices
 }
 
 // States returns the states by which invoices can be filtered.
-func (*Invoices) States() []string { return []string{"issued", "paid", "disputed", "void"} }
+func (*Invoices) States() []string { return []string{"issued", overdue, "paid", "disputed", "void"} }
+
+// overdue selects the unpaid invoices that are past their due date or have none.
+const overdue = "overdue"
 
 // Invoice is the ledger's record of an invoice.
 type Invoice struct {
@@ -45,6 +51,9 @@ type Invoice struct {
 	Issued                                            time.Time
 	Index                                             uint64
 	Interim                                           bool
+	DueDate                                           string
+	AmountDue                                         Amount
+	DueStatus                                         receivables.Status
 	CreditNotes                                       []CreditNote
 	Payment                                           Payment
 
@@ -74,7 +83,7 @@ type CreditNote struct {
 	Issued         time.Time
 }
 
-// Invoices reads a page. The query can have state and page.
+// Invoices reads a page. The query can have state, view and page.
 func (r *Reader) Invoices(ctx context.Context, q url.Values) (*Invoices, error) {
 	page := new(Invoices)
 	state := q.Get("state")
@@ -85,37 +94,40 @@ func (r *Reader) Invoices(ctx context.Context, q url.Values) (*Invoices, error) 
 	if err != nil || number < 1 || number > maxInvoices/pageSize {
 		return page, inputErrorf("There is no page %q.", q.Get("page"))
 	}
+	if page.ByCustomer = q.Get("view") == "balances"; page.ByCustomer {
+		return page, r.readBalances(ctx, page, number, exporting(q))
+	}
 	var records []*cretov1.Invoice
+	var now time.Time
 	req := &cretov1.ListInvoicesRequest{Tenant: r.tenant[:], PageSize: 500}
-	for more := true; more; more = page.Truncated && len(records) < maxInvoices {
+	for more := true; more; more = page.Truncated && (len(records) < maxInvoices || state == overdue) {
 		res, err := cretov1.NewBillingServiceClient(r.conn).ListInvoices(ctx, req)
 		if err != nil {
 			return nil, err
 		}
 		records, req.Cursor = append(records, res.GetInvoices()...), res.GetNextCursor()
-		page.Truncated = req.Cursor != ""
+		page.Truncated, now = req.Cursor != "", receivables.Now(res.GetRead())
 	}
-	records = slices.DeleteFunc(records, func(i *cretov1.Invoice) bool { return state != "" && i.GetState() != state })
+	records = slices.DeleteFunc(records, func(i *cretov1.Invoice) bool {
+		if state == overdue {
+			return !receivables.StatusOf(i, now).MayBeOverdue()
+		}
+		return state != "" && i.GetState() != state
+	})
 	slices.SortFunc(records, func(a, b *cretov1.Invoice) int { return cmp.Compare(b.GetIssuedIndex(), a.GetIssuedIndex()) })
-	page.Count, page.Prev = len(records), number-1
-	if len(records) > number*pageSize {
-		page.Next = number + 1
-	}
-	if !exporting(q) {
-		records = records[min(len(records), page.Prev*pageSize):min(len(records), number*pageSize)]
-	}
+	records = pageOf(page, records, number, exporting(q))
 	var customers []nhi.ID
 	for _, record := range records {
 		customers = append(customers, names.ToID(record.GetCustomer()))
 	}
 	r.describeAll(ctx, names.Customer, customers)
 	for _, record := range records {
-		page.Rows = append(page.Rows, r.invoiceOf(ctx, record))
+		page.Rows = append(page.Rows, r.invoiceOf(ctx, record, now))
 	}
 	return page, nil
 }
 
-func (r *Reader) invoiceOf(ctx context.Context, i *cretov1.Invoice) Invoice {
+func (r *Reader) invoiceOf(ctx context.Context, i *cretov1.Invoice, now time.Time) Invoice {
 	currency := i.GetCurrency()
 	amount := func(n uint64) Amount { return NewAmount(price.Major(n, currency), currency) }
 	rfc3339 := func(ns int64) string { return time.Unix(0, ns).UTC().Format(time.RFC3339Nano) }
@@ -124,6 +136,7 @@ func (r *Reader) invoiceOf(ctx context.Context, i *cretov1.Invoice) Invoice {
 		Period: invoice.Dates(rfc3339(i.GetFromNs()), rfc3339(i.GetToNs())), Currency: currency,
 		State: i.GetState(), Reason: i.GetReason(), Total: amount(i.GetTotal()), Credited: amount(i.GetCredited()),
 		Issued: utc(i.GetIssuedNs()), Index: i.GetIssuedIndex(), Interim: i.GetInterim(), CreditApplied: amount(i.GetCreditApplied()),
+		DueDate: i.GetDueDate(), AmountDue: amount(i.GetAmountDue()), DueStatus: receivables.StatusOf(i, now),
 	}
 	if p := i.GetPayment(); p != nil {
 		out.Payment = Payment{p.GetStatus(), p.GetPaymentIntent(), p.GetReason(), amount(p.GetAmount()), amount(p.GetRefunded())}
@@ -144,7 +157,7 @@ func (r *Reader) Invoice(ctx context.Context, number string) (*Invoice, error) {
 	if err != nil {
 		return nil, err
 	}
-	out := r.invoiceOf(ctx, res.GetInvoice())
+	out := r.invoiceOf(ctx, res.GetInvoice(), receivables.Now(res.GetRead()))
 	doc, warnings, err := r.InvoiceDocument(ctx, number)
 	if status.Code(err) == codes.NotFound {
 		return &out, nil

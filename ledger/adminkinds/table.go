@@ -153,6 +153,7 @@ var table = map[string]Row{
 	"book.store":          {Confirmable: 5, Confirmed: Directly, Exempt: Always},
 	"customer.assign":     {Confirmable: 7, Exempt: Always},
 	"customer.set":        {Confirmable: 7, Exempt: Always},
+	"customer.terms":      {Confirmable: 9, Exempt: Always},
 	"fund.close":          {Confirmable: 7, Exempt: Always},
 	"fund.open":           {Confirmable: 7, Exempt: Always},
 	"fund.topup":          {Confirmable: 7, Exempt: Always},

@@ -98,6 +98,7 @@ func (s *service) GetCustomer(ctx context.Context, req *cretov1.GetCustomerReque
 			return ErrNotFound
 		}
 		res.Read, res.Customer = info, customerProto(b, since)
+		res.Terms = termsProto(LookupTerms(v, id, indexOf(req.Index)))
 		for _, h := range ListHeld(v, id) {
 			res.Held = append(res.Held, &cretov1.HeldAccount{
 				Account: h.Account[:], ExternalId: h.External[:], FirstIndex: h.First, LastIndex: h.Last, Events: h.Events, AssignedIndex: h.Assigned,

@@ -41,6 +41,10 @@ type InvoiceBody struct {
 	Interim  bool       `cbor:"12,keyasint,omitempty"`                   // the next invoice goes on with the same billing period
 	Refund   bool       `cbor:"13,keyasint,omitempty"`                   // the total is owed to the customer
 	Prices   []BookSpan `cbor:"14,keyasint,omitempty" json:",omitempty"` // in time order, if several books apply; the last has Book
+
+	// From level.CustomerTerms, one of these can say when the invoice is due.
+	Due       string  `cbor:"15,keyasint,omitempty" json:",omitempty"` // a date such as 2027-01-31
+	DaysToPay *uint16 `cbor:"16,keyasint,omitempty" json:",omitempty"` // from the date of issue in UTC
 }
 
 // BookSpan is a time in which a price book applies. It ends where a later one begins. Plans that run
@@ -118,6 +122,9 @@ func (b *InvoiceBody) Check() error {
 		return invalid("series", "is not of the form [A-Z0-9-]{0,16}")
 	}
 	if err := b.checkPrices(); err != nil {
+		return err
+	}
+	if err := b.checkDue(); err != nil {
 		return err
 	}
 	return checkDrawdowns(b.Funds)

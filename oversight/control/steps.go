@@ -52,6 +52,7 @@ var stepPhrases = map[string]string{
 	"channel.test":            "sent a test message",
 	"customer.assign":         "assigned a subscription",
 	"customer.set":            "set a customer's details",
+	"customer.terms":          "set a customer's terms",
 	"delegation.guard":        "stored the rules of a delegation",
 	"delegation.revoke":       "revoked a delegation",
 	"fund.close":              "closed a prepaid fund",

@@ -255,7 +255,7 @@ func TestConfirmableKindsAreAdministrative(t *testing.T) {
 			continue
 		}
 		acceptsNoDelegation := k.Name == approval.SetManagers || k.Name == approval.SetTeam || k.Name == "quota.account.rename" || k.Name == "quota.release" ||
-			k.Name == "restore.review" || k.Name == "book.reject"
+			k.Name == "restore.review" || k.Name == "book.reject" || k.Name == "customer.terms"
 		if n++; !registry.Administrative(k.Name) && !acceptsNoDelegation || k.System || k.Class != ledger.Ask {
 			t.Errorf("%s is not an administrative request of a tenant", k.Name)
 		}

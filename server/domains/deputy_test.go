@@ -536,7 +536,7 @@ func TestEveryKindIsAdministrativeOrDelegable(t *testing.T) {
 		stripe.batch stripe.entitled stripe.notice stripe.payment stripe.refresh stripe.sent supervision.gap control.statement control.statement.v2
 		change.chunk change.close change.request setup.operator supervision.tools`)
 	for _, k := range newOffice(t, level.Access).Log.Kinds() {
-		acceptsNoDelegation := strings.HasPrefix(k.Name, "team.") || strings.HasPrefix(k.Name, "restore.") || strings.HasPrefix(k.Name, "upstream.") || slices.Contains([]string{"book.reject", "inference.reconcile", meter.RenameAccount, meter.Release, meter.Renumber, "setup.run", "setup.two_admins", "change.accept", "change.part", "change.second", "change.settings", "setup.emergency", "setup.finalize", "sandbox.template.budget"}, k.Name)
+		acceptsNoDelegation := strings.HasPrefix(k.Name, "team.") || strings.HasPrefix(k.Name, "restore.") || strings.HasPrefix(k.Name, "upstream.") || slices.Contains([]string{"book.reject", "customer.terms", "inference.reconcile", meter.RenameAccount, meter.Release, meter.Renumber, "setup.run", "setup.two_admins", "change.accept", "change.part", "change.second", "change.settings", "setup.emergency", "setup.finalize", "sandbox.template.budget"}, k.Name)
 		if k.System || slices.Contains(onlyNodes, k.Name) || acceptsNoDelegation {
 			continue
 		}

@@ -178,6 +178,7 @@ var rightsTable = map[string]rightsRow{
 	"meter.retire":        {optedIn, `{"name":"m","version":1}`},
 	"customer.assign":     {optedIn, `{"external":$DIGEST,"subscription":$NEW}`},
 	"customer.set":        {optedIn, `{"id":$NEW,"account":$TEAM,"currency":"USD"}`},
+	"customer.terms":      {billers, `{"customer":$NEW,"version":1}`},
 	"plan.set":            {optedIn, `{"name":"p","version":1,"currency":"USD","months":1}`},
 	"subscription.cancel": {optedIn, `{"subscription":$NEW,"change":1}`},
 	"subscription.pause":  {optedIn, `{"subscription":$NEW,"change":1}`},

@@ -42,7 +42,7 @@ func isText(parameter string) bool {
 }
 
 // named are the collections whose members have names and no ids.
-var named = map[string]bool{"invoices": true, "meters": true, "plans": true, "processes": true, "sandbox-templates": true}
+var named = map[string]bool{"credit-notes": true, "invoices": true, "meters": true, "plans": true, "processes": true, "sandbox-templates": true}
 
 const (
 	tenantSegment  = 3 // "", v1, tenants, tenant

@@ -44,6 +44,7 @@ type story struct {
 	upgraded    bool
 	upgradedAt  uint64
 	upgradeTime time.Time
+	terms       kind.TermsBody
 }
 
 var (
@@ -77,6 +78,7 @@ var events = []struct {
 	{"cancel in a trial", 2, (*story).cancelInTrial},
 	{"run", 6, (*story).run},
 	{"run with a fact after the draft", 2, (*story).runLate},
+	{"set terms", 3, (*story).setTerms},
 	{"void", 1, (*story).void},
 	{"upgrade", 2, (*story).upgrade},
 }
@@ -421,6 +423,7 @@ func (s *story) bill(month time.Time) *invoice.Invoice {
 func (s *story) add(inv *invoice.Invoice) *invoice.Invoice {
 	s.say("%s from %s: %s, %v", inv.Details.Number, inv.From, inv.Net, inv.Lines)
 	s.p.verify(inv)
+	s.compareTerms(inv)
 	for _, l := range inv.Lines {
 		s.seen["line: "+l.Kind]++
 	}
@@ -495,7 +498,7 @@ func (s *story) void() bool {
 func (s *story) compare(last *invoice.Invoice) {
 	got := new(big.Rat)
 	for _, inv := range s.issued {
-		got.Add(got, number(inv.Total))
+		got.Add(got, number(inv.Net))
 	}
 	cents, left := s.a.owed(s.first, s.next)
 	want := big.NewRat(cents, 100)
@@ -552,6 +555,9 @@ func TestInvoicesAddUpToWhatIsOwed(t *testing.T) {
 	}
 	if seen["credit used"] == 0 || seen["several books"] == 0 {
 		t.Error("no invoice used credit, or none had several books")
+	}
+	if seen["part of a month discounted"] == 0 {
+		t.Error("no discount started or ended within a month")
 	}
 	t.Logf("%d stories from seed %d exercised %v", seed-first, first, seen)
 	for _, e := range events {

@@ -9,15 +9,16 @@ import (
 // paid, from the facts alone: it knows neither when they became known nor what any invoice says.
 // Amounts are in cents. It shares no code with the product.
 type account struct {
-	zone      *time.Location
-	usage     []*use
-	assigned  bool // the external ID is this customer's
-	plan      *contract
-	addOn     *addOn
-	discounts map[time.Time]int64 // percent, by month
-	credit    *credit
-	raises    []raise            // in time order
-	unbilled  map[time.Time]bool // the months before the upgrade that have no invoice
+	zone       *time.Location
+	usage      []*use
+	assigned   bool // the external ID is this customer's
+	plan       *contract
+	addOn      *addOn
+	discounts  map[time.Time]int64 // percent, by month
+	promotions []promotion
+	credit     *credit
+	raises     []raise            // in time order
+	unbilled   map[time.Time]bool // the months before the upgrade that have no invoice
 }
 
 type use struct {
@@ -248,6 +249,7 @@ func (a *account) owed(first, through time.Time) (cents, left int64) {
 	for month := first; month.Before(through); month = month.AddDate(0, 1, 0) {
 		usage := charges[month]
 		net := usage + a.fees(month.AddDate(0, 1, 0)) - a.fees(month)
+		net -= a.promoted(month, net)
 		net -= (max(net, 0)*a.discounts[month] + 50) / 100
 		if c := a.credit; c != nil {
 			drawn := min(left, usage)

@@ -33,7 +33,7 @@ func serviceIsSold(t *testing.T, c *company) {
 		start = today.AddDate(0, 0, -14).Format(time.DateOnly)
 	}
 	admin.change(t, "account create --type project --name initech --parent engineering")
-	admin.change(t, "customer create initech --name Initech --currency USD --external-id cus_7")
+	admin.change(t, "customer create initech --name Initech --currency USD --external-id cus_7 --tax VAT=19 --days-to-pay 30", "|Days to pay|30|")
 	admin.change(t, "plan set starter --currency USD --fee base=49 --included pages=1000")
 	admin.change(t, "subscription create Initech starter --start "+start)
 	admin.change(t, "identity create --type service --name scanner --out scanner.key --plain")
@@ -54,7 +54,7 @@ func serviceIsSold(t *testing.T, c *company) {
 	// The rest of the calendar month has all included pages, and a repeated event uses none.
 	scan("first", 1000)
 	scan("first", 1000)
-	find(t, admin.creto(t, invoice...), `(?m)^total +49\.00$`)
+	find(t, admin.creto(t, invoice...), `(?m)^net +49\.00$`)
 	wrong := scan("second", 250)
 
 	after := readCosts(t, finance)
@@ -67,7 +67,7 @@ func serviceIsSold(t *testing.T, c *company) {
 	find(t, finance.creto(t, "usage", "cost", "--book", "scanning"), `(?m)^25\.00 USD$`)
 
 	to := time.Now().UTC().Format(time.RFC3339Nano)
-	admin.creto(t, append(invoice, "--to", to, "--interim", "--tax", "VAT=19", "--out", "initech.json")...)
+	admin.creto(t, append(invoice, "--to", to, "--interim", "--out", "initech.json")...)
 	const number = `(INV-[\w-]+)` // it has a suffix after the restore
 	first := find(t, admin.change(t, "invoice issue initech.json", "|Total|64.26 USD|"), number)
 	customer := c.newShell("initech")
@@ -77,6 +77,10 @@ func serviceIsSold(t *testing.T, c *company) {
 	report := customer.creto(t, "invoice", "verify", first+".json", "--trust", "trust.txt")
 	find(t, report, `(?s)\nnet +54\.00\ntotal +64\.26\n.*\nverdict +pass\n`)
 
+	if strings.Contains(report, "tax rate") {
+		t.Errorf("the evidence does not prove the stored tax rate:\n%s", report)
+	}
+
 	// The second scan was a mistake. The next invoice refunds it, and the customer can check that too.
 	admin.loginAs(t, "tenant-admin")
 	admin.change(t, "usage reverse "+wrong+" --reason mistake")
@@ -85,6 +89,26 @@ func serviceIsSold(t *testing.T, c *company) {
 	admin.creto(t, "invoice", "download", "refund.json", "--out", customer.home)
 	admin.creto(t, "logout")
 	find(t, customer.creto(t, "invoice", "verify", second+".json", "--trust", "trust.txt"), `(?s)\nnet +-5\.00\ntotal +-5\.95\n.*\nverdict +pass\n`)
+	sellerCreditsAnOutage(t, c, customer, first)
+}
+
+// sellerCreditsAnOutage: Initech gets a credit note that it can verify, and a discount for the future.
+func sellerCreditsAnOutage(t *testing.T, c *company, customer *shell, invoice string) {
+	admin := c.admin
+	admin.loginAs(t, "tenant-admin")
+	note := find(t, admin.change(t, "invoice credit "+invoice+" --amount 11.90 --goodwill --reason outage"), `(CN-[\w-]+)`)
+	admin.creto(t, "invoice", "download", note, "--out", customer.home)
+	find(t, customer.creto(t, "invoice", "verify", note+".json", "--trust", "trust.txt"), `(?s)\nnet +10\.00\ntaxes +1\.90 .*\nverdict +pass\n`)
+
+	// 64.26 were billed, 11.90 credited, and the second invoice has left a credit of 5.95.
+	find(t, admin.creto(t, "customer", "balance", "Initech"), `(?m)^Initech +USD +46\.41 +52\.36 +0\.00 +0\.00 +5\.95 `)
+	find(t, admin.browser.Get(t, c.console("/invoices?view=balances")).Body, `(?s)Initech.*46\.41`)
+	find(t, admin.browser.Get(t, c.console("/invoices")).Body, `52\.36[^\n]* due \d{4}-\d\d-\d\d`)
+	find(t, admin.browser.Get(t, c.console("/credit-notes/"+note+"/pdf")).Body, `^%PDF-`)
+
+	admin.change(t, "customer update Initech --discount loyalty=20% --discount-from 2099-01-01", "loyalty")
+	find(t, admin.creto(t, "customer", "show", "Initech"), `loyalty: 20% from 2099-01-01\ntaxes +VAT: 19%\ndays to pay +30`)
+	admin.creto(t, "logout")
 }
 
 // publishSellingPrices activates a book that does not state its kind yet. The admin proposes it, and

@@ -66,7 +66,8 @@ type layout struct {
 
 func (l *layout) invoice(inv *invoice.Invoice, rows []invoice.Row) {
 	l.addPage()
-	l.head(inv)
+	d := inv.Details
+	l.head([][2]string{{"Issued", d.Issued}, {"Due", d.DueDate()}, {"Period", invoice.Dates(inv.From, inv.To)}}, d.Seller, d.Buyer)
 	l.table(rows, inv.Currency)
 	l.totals(inv)
 	l.notes(inv)
@@ -131,14 +132,13 @@ func (l *layout) rule(gray float64) {
 }
 
 // head draws the title, the dates on the right and the parties on the left.
-func (l *layout) head(inv *invoice.Invoice) {
+func (l *layout) head(dates [][2]string, seller, buyer string) {
 	const labelWidth = 14
-	d := inv.Details
 	l.paragraph(l.title, bold(18, 9), margin, width)
 	l.y += 4
 	l.reserve(4 * lineHeight)
 	top, page := l.y, len(l.doc.pages)
-	for _, row := range [][2]string{{"Issued", d.Issued}, {"Due", d.Due}, {"Period", invoice.Dates(inv.From, inv.To)}} {
+	for _, row := range dates {
 		if row[1] != "" {
 			l.cell(row[0], plain(9, lineHeight, muted), margin+width/2, labelWidth, false)
 			l.cell(row[1], plain(9, lineHeight, black), margin+width/2+labelWidth, width/2-labelWidth, false)
@@ -147,7 +147,7 @@ func (l *layout) head(inv *invoice.Invoice) {
 	}
 	belowDates := l.y
 	l.y = top
-	for _, party := range [][2]string{{"From", d.Seller}, {"For", d.Buyer}} {
+	for _, party := range [][2]string{{"From", seller}, {"For", buyer}} {
 		if party[1] != "" {
 			l.paragraph(party[0], plain(8, 4, muted), margin, width/2-5)
 			l.paragraph(party[1], plain(10, lineHeight, black).userText(), margin, width/2-5)
@@ -229,6 +229,9 @@ func (l *layout) notes(inv *invoice.Invoice) {
 	}
 	for _, u := range inv.Unpriced {
 		l.paragraph(u.String(), s, margin, width)
+	}
+	if note := inv.DepartureNote(); note != "" {
+		l.paragraph(note, s, margin, width)
 	}
 	if strings.TrimSpace(inv.Details.Note) != "" {
 		l.paragraph(inv.Details.Note, s.userText(), margin, width)

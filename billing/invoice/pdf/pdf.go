@@ -52,21 +52,26 @@ func (r *Renderer) Render(w io.Writer, inv *invoice.Invoice) ([]Warning, error) 
 	if err != nil {
 		return nil, err
 	}
+	title := strings.TrimSpace("Invoice " + inv.Details.Number)
+	return r.render(w, title, inv.Details.Issued, inv.Currency, func(l *layout) { l.invoice(inv, rows) })
+}
+
+// render writes the pages that draw lays out.
+func (r *Renderer) render(w io.Writer, title, issued, currency string, draw func(*layout)) ([]Warning, error) {
 	wk, ok := r.workers.Get().(*worker)
 	if !ok {
 		wk = &worker{text: newTypesetter(r.fonts, r.strict)}
 	}
 	defer r.workers.Put(wk)
-	wk.text.reset(inv.Currency)
+	wk.text.reset(currency)
 	wk.doc.reset()
 
-	title := strings.TrimSpace("Invoice " + inv.Details.Number)
-	(&layout{text: wk.text, doc: &wk.doc, title: title}).invoice(inv, rows)
+	draw(&layout{text: wk.text, doc: &wk.doc, title: title})
 	warnings := wk.text.warnings
 	if r.strict && len(warnings) > 0 {
 		return nil, &GlyphError{warnings[0].Missing[0]}
 	}
-	if err := wk.doc.writeTo(w, title, inv.Details.Issued); err != nil {
+	if err := wk.doc.writeTo(w, title, issued); err != nil {
 		return nil, fmt.Errorf("write PDF: %w", err)
 	}
 	return warnings, nil

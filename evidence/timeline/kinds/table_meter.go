@@ -64,6 +64,8 @@ func meterKinds() map[string]Kind {
 			Action: "map the external ID"},
 		meter.CustomerSet: {Body: meter.CustomerBody{},
 			Action: "set the customer", Family: "customer", Key: by("Account"), Flags: Replaces | Proposable},
+		meter.CustomerTerms: {Body: meter.TermsBody{},
+			Action: "set the customer's terms", Family: "terms", Key: by("Customer"), Flags: Replaces},
 		meter.ExternalUsage: {Body: meter.ExternalUsageBody{}, Result: meter.Charged{}},
 		meter.FundClose: {Body: meter.FundCloseBody{},
 			Action: "close the wallet or commitment"},

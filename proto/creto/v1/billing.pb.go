@@ -770,7 +770,16 @@ type Invoice struct {
 	// The part of the total that the customer's credit has paid. Credit comes from negative totals.
 	CreditApplied uint64 `protobuf:"varint,21,opt,name=credit_applied,json=creditApplied,proto3" json:"credit_applied,omitempty"`
 	// Each price book of the invoice's period, in time order. The last one is book.
-	Books         []*BookUse `protobuf:"bytes,22,rep,name=books,proto3" json:"books,omitempty"`
+	Books []*BookUse `protobuf:"bytes,22,rep,name=books,proto3" json:"books,omitempty"`
+	// The last day to pay, in UTC, such as 2027-01-31. Empty if it is unknown.
+	DueDate string `protobuf:"bytes,23,opt,name=due_date,json=dueDate,proto3" json:"due_date,omitempty"`
+	// What the customer still owes, after credit notes, payments and the customer's credit.
+	AmountDue uint64 `protobuf:"varint,24,opt,name=amount_due,json=amountDue,proto3" json:"amount_due,omitempty"`
+	// What the invoice adds to the customer's credit. It is negative if the invoice has used credit.
+	CreditChange int64 `protobuf:"varint,25,opt,name=credit_change,json=creditChange,proto3" json:"credit_change,omitempty"`
+	// What the customer has paid in excess, such as before a credit note, less refunds through Stripe.
+	// No invoice uses it, and the ledger does not record other refunds.
+	Overpaid      uint64 `protobuf:"varint,26,opt,name=overpaid,proto3" json:"overpaid,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -957,6 +966,34 @@ func (x *Invoice) GetBooks() []*BookUse {
 		return x.Books
 	}
 	return nil
+}
+
+func (x *Invoice) GetDueDate() string {
+	if x != nil {
+		return x.DueDate
+	}
+	return ""
+}
+
+func (x *Invoice) GetAmountDue() uint64 {
+	if x != nil {
+		return x.AmountDue
+	}
+	return 0
+}
+
+func (x *Invoice) GetCreditChange() int64 {
+	if x != nil {
+		return x.CreditChange
+	}
+	return 0
+}
+
+func (x *Invoice) GetOverpaid() uint64 {
+	if x != nil {
+		return x.Overpaid
+	}
+	return 0
 }
 
 // BookUse is a price book, with the time that it prices on an invoice.
@@ -2498,7 +2535,7 @@ const file_creto_v1_billing_proto_rawDesc = "" +
 	"\atime_ns\x18\x02 \x01(\x03R\x06timeNs\"i\n" +
 	"\x12GetInvoiceResponse\x12+\n" +
 	"\ainvoice\x18\x01 \x01(\v2\x11.creto.v1.InvoiceR\ainvoice\x12&\n" +
-	"\x04read\x18\x02 \x01(\v2\x12.creto.v1.ReadInfoR\x04read\"\xa1\x05\n" +
+	"\x04read\x18\x02 \x01(\v2\x12.creto.v1.ReadInfoR\x04read\"\x9c\x06\n" +
 	"\aInvoice\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\tR\x06number\x12\x16\n" +
 	"\x06sha256\x18\x02 \x01(\fR\x06sha256\x12\x1a\n" +
@@ -2524,7 +2561,12 @@ const file_creto_v1_billing_proto_rawDesc = "" +
 	"\x06refund\x18\x13 \x01(\bR\x06refund\x122\n" +
 	"\apayment\x18\x14 \x01(\v2\x18.creto.v1.InvoicePaymentR\apayment\x12%\n" +
 	"\x0ecredit_applied\x18\x15 \x01(\x04R\rcreditApplied\x12'\n" +
-	"\x05books\x18\x16 \x03(\v2\x11.creto.v1.BookUseR\x05books\"K\n" +
+	"\x05books\x18\x16 \x03(\v2\x11.creto.v1.BookUseR\x05books\x12\x19\n" +
+	"\bdue_date\x18\x17 \x01(\tR\adueDate\x12\x1d\n" +
+	"\n" +
+	"amount_due\x18\x18 \x01(\x04R\tamountDue\x12#\n" +
+	"\rcredit_change\x18\x19 \x01(\x03R\fcreditChange\x12\x1a\n" +
+	"\boverpaid\x18\x1a \x01(\x04R\boverpaid\"K\n" +
 	"\aBookUse\x12\x12\n" +
 	"\x04book\x18\x01 \x01(\fR\x04book\x12\x17\n" +
 	"\afrom_ns\x18\x02 \x01(\x03R\x06fromNs\x12\x13\n" +

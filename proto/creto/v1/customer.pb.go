@@ -208,8 +208,10 @@ type GetCustomerResponse struct {
 	Customer *Customer              `protobuf:"bytes,1,opt,name=customer,proto3" json:"customer,omitempty"`
 	// Accounts holding usage recorded before the customer's external IDs were mapped. The customer
 	// also pays for these.
-	Held          []*HeldAccount `protobuf:"bytes,2,rep,name=held,proto3" json:"held,omitempty"`
-	Read          *ReadInfo      `protobuf:"bytes,3,opt,name=read,proto3" json:"read,omitempty"`
+	Held []*HeldAccount `protobuf:"bytes,2,rep,name=held,proto3" json:"held,omitempty"`
+	Read *ReadInfo      `protobuf:"bytes,3,opt,name=read,proto3" json:"read,omitempty"`
+	// Unset if the customer has no stored terms.
+	Terms         *CustomerTerms `protobuf:"bytes,4,opt,name=terms,proto3" json:"terms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -265,6 +267,225 @@ func (x *GetCustomerResponse) GetRead() *ReadInfo {
 	return nil
 }
 
+func (x *GetCustomerResponse) GetTerms() *CustomerTerms {
+	if x != nil {
+		return x.Terms
+	}
+	return nil
+}
+
+// CustomerTerms are what every new invoice of a customer applies. The event customer.terms sets them.
+type CustomerTerms struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Version uint32                 `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`
+	// In the order in which they apply.
+	Discounts []*CustomerDiscount `protobuf:"bytes,2,rep,name=discounts,proto3" json:"discounts,omitempty"`
+	Taxes     []*CustomerTax      `protobuf:"bytes,3,rep,name=taxes,proto3" json:"taxes,omitempty"`
+	// True if the customer pays no tax. Without this or taxes, the terms say nothing about tax.
+	NoTax bool `protobuf:"varint,4,opt,name=no_tax,json=noTax,proto3" json:"no_tax,omitempty"`
+	// Days from an invoice's date of issue to its due date.
+	DaysToPay     *uint32 `protobuf:"varint,5,opt,name=days_to_pay,json=daysToPay,proto3,oneof" json:"days_to_pay,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CustomerTerms) Reset() {
+	*x = CustomerTerms{}
+	mi := &file_creto_v1_customer_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CustomerTerms) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CustomerTerms) ProtoMessage() {}
+
+func (x *CustomerTerms) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_customer_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CustomerTerms.ProtoReflect.Descriptor instead.
+func (*CustomerTerms) Descriptor() ([]byte, []int) {
+	return file_creto_v1_customer_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *CustomerTerms) GetVersion() uint32 {
+	if x != nil {
+		return x.Version
+	}
+	return 0
+}
+
+func (x *CustomerTerms) GetDiscounts() []*CustomerDiscount {
+	if x != nil {
+		return x.Discounts
+	}
+	return nil
+}
+
+func (x *CustomerTerms) GetTaxes() []*CustomerTax {
+	if x != nil {
+		return x.Taxes
+	}
+	return nil
+}
+
+func (x *CustomerTerms) GetNoTax() bool {
+	if x != nil {
+		return x.NoTax
+	}
+	return false
+}
+
+func (x *CustomerTerms) GetDaysToPay() uint32 {
+	if x != nil && x.DaysToPay != nil {
+		return *x.DaysToPay
+	}
+	return 0
+}
+
+// CustomerDiscount has either a percent or an amount. Both are decimal strings.
+type CustomerDiscount struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Name    string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Percent string                 `protobuf:"bytes,2,opt,name=percent,proto3" json:"percent,omitempty"`
+	// Per month, in the customer's currency.
+	Amount string `protobuf:"bytes,3,opt,name=amount,proto3" json:"amount,omitempty"`
+	FromNs int64  `protobuf:"varint,4,opt,name=from_ns,json=fromNs,proto3" json:"from_ns,omitempty"`
+	// End (exclusive). 0 if there is none.
+	UntilNs       int64 `protobuf:"varint,5,opt,name=until_ns,json=untilNs,proto3" json:"until_ns,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CustomerDiscount) Reset() {
+	*x = CustomerDiscount{}
+	mi := &file_creto_v1_customer_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CustomerDiscount) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CustomerDiscount) ProtoMessage() {}
+
+func (x *CustomerDiscount) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_customer_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CustomerDiscount.ProtoReflect.Descriptor instead.
+func (*CustomerDiscount) Descriptor() ([]byte, []int) {
+	return file_creto_v1_customer_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *CustomerDiscount) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *CustomerDiscount) GetPercent() string {
+	if x != nil {
+		return x.Percent
+	}
+	return ""
+}
+
+func (x *CustomerDiscount) GetAmount() string {
+	if x != nil {
+		return x.Amount
+	}
+	return ""
+}
+
+func (x *CustomerDiscount) GetFromNs() int64 {
+	if x != nil {
+		return x.FromNs
+	}
+	return 0
+}
+
+func (x *CustomerDiscount) GetUntilNs() int64 {
+	if x != nil {
+		return x.UntilNs
+	}
+	return 0
+}
+
+type CustomerTax struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// A decimal string.
+	Percent       string `protobuf:"bytes,2,opt,name=percent,proto3" json:"percent,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CustomerTax) Reset() {
+	*x = CustomerTax{}
+	mi := &file_creto_v1_customer_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CustomerTax) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CustomerTax) ProtoMessage() {}
+
+func (x *CustomerTax) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_customer_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CustomerTax.ProtoReflect.Descriptor instead.
+func (*CustomerTax) Descriptor() ([]byte, []int) {
+	return file_creto_v1_customer_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *CustomerTax) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *CustomerTax) GetPercent() string {
+	if x != nil {
+		return x.Percent
+	}
+	return ""
+}
+
 type Customer struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    []byte                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -283,7 +504,7 @@ type Customer struct {
 
 func (x *Customer) Reset() {
 	*x = Customer{}
-	mi := &file_creto_v1_customer_proto_msgTypes[4]
+	mi := &file_creto_v1_customer_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -295,7 +516,7 @@ func (x *Customer) String() string {
 func (*Customer) ProtoMessage() {}
 
 func (x *Customer) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_customer_proto_msgTypes[4]
+	mi := &file_creto_v1_customer_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -308,7 +529,7 @@ func (x *Customer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Customer.ProtoReflect.Descriptor instead.
 func (*Customer) Descriptor() ([]byte, []int) {
-	return file_creto_v1_customer_proto_rawDescGZIP(), []int{4}
+	return file_creto_v1_customer_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Customer) GetId() []byte {
@@ -367,7 +588,7 @@ type HeldAccount struct {
 
 func (x *HeldAccount) Reset() {
 	*x = HeldAccount{}
-	mi := &file_creto_v1_customer_proto_msgTypes[5]
+	mi := &file_creto_v1_customer_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -379,7 +600,7 @@ func (x *HeldAccount) String() string {
 func (*HeldAccount) ProtoMessage() {}
 
 func (x *HeldAccount) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_customer_proto_msgTypes[5]
+	mi := &file_creto_v1_customer_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -392,7 +613,7 @@ func (x *HeldAccount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldAccount.ProtoReflect.Descriptor instead.
 func (*HeldAccount) Descriptor() ([]byte, []int) {
-	return file_creto_v1_customer_proto_rawDescGZIP(), []int{5}
+	return file_creto_v1_customer_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *HeldAccount) GetAccount() []byte {
@@ -448,7 +669,7 @@ type ListPlansRequest struct {
 
 func (x *ListPlansRequest) Reset() {
 	*x = ListPlansRequest{}
-	mi := &file_creto_v1_customer_proto_msgTypes[6]
+	mi := &file_creto_v1_customer_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -460,7 +681,7 @@ func (x *ListPlansRequest) String() string {
 func (*ListPlansRequest) ProtoMessage() {}
 
 func (x *ListPlansRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_customer_proto_msgTypes[6]
+	mi := &file_creto_v1_customer_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -473,7 +694,7 @@ func (x *ListPlansRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListPlansRequest.ProtoReflect.Descriptor instead.
 func (*ListPlansRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_customer_proto_rawDescGZIP(), []int{6}
+	return file_creto_v1_customer_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ListPlansRequest) GetTenant() []byte {
@@ -508,7 +729,7 @@ type ListPlansResponse struct {
 
 func (x *ListPlansResponse) Reset() {
 	*x = ListPlansResponse{}
-	mi := &file_creto_v1_customer_proto_msgTypes[7]
+	mi := &file_creto_v1_customer_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -520,7 +741,7 @@ func (x *ListPlansResponse) String() string {
 func (*ListPlansResponse) ProtoMessage() {}
 
 func (x *ListPlansResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_customer_proto_msgTypes[7]
+	mi := &file_creto_v1_customer_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -533,7 +754,7 @@ func (x *ListPlansResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListPlansResponse.ProtoReflect.Descriptor instead.
 func (*ListPlansResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_customer_proto_rawDescGZIP(), []int{7}
+	return file_creto_v1_customer_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ListPlansResponse) GetPlans() []*Plan {
@@ -569,7 +790,7 @@ type GetPlanRequest struct {
 
 func (x *GetPlanRequest) Reset() {
 	*x = GetPlanRequest{}
-	mi := &file_creto_v1_customer_proto_msgTypes[8]
+	mi := &file_creto_v1_customer_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -581,7 +802,7 @@ func (x *GetPlanRequest) String() string {
 func (*GetPlanRequest) ProtoMessage() {}
 
 func (x *GetPlanRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_customer_proto_msgTypes[8]
+	mi := &file_creto_v1_customer_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -594,7 +815,7 @@ func (x *GetPlanRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetPlanRequest.ProtoReflect.Descriptor instead.
 func (*GetPlanRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_customer_proto_rawDescGZIP(), []int{8}
+	return file_creto_v1_customer_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *GetPlanRequest) GetTenant() []byte {
@@ -628,7 +849,7 @@ type GetPlanResponse struct {
 
 func (x *GetPlanResponse) Reset() {
 	*x = GetPlanResponse{}
-	mi := &file_creto_v1_customer_proto_msgTypes[9]
+	mi := &file_creto_v1_customer_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -640,7 +861,7 @@ func (x *GetPlanResponse) String() string {
 func (*GetPlanResponse) ProtoMessage() {}
 
 func (x *GetPlanResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_customer_proto_msgTypes[9]
+	mi := &file_creto_v1_customer_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -653,7 +874,7 @@ func (x *GetPlanResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetPlanResponse.ProtoReflect.Descriptor instead.
 func (*GetPlanResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_customer_proto_rawDescGZIP(), []int{9}
+	return file_creto_v1_customer_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *GetPlanResponse) GetPlan() *Plan {
@@ -691,7 +912,7 @@ type Plan struct {
 
 func (x *Plan) Reset() {
 	*x = Plan{}
-	mi := &file_creto_v1_customer_proto_msgTypes[10]
+	mi := &file_creto_v1_customer_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -703,7 +924,7 @@ func (x *Plan) String() string {
 func (*Plan) ProtoMessage() {}
 
 func (x *Plan) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_customer_proto_msgTypes[10]
+	mi := &file_creto_v1_customer_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -716,7 +937,7 @@ func (x *Plan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Plan.ProtoReflect.Descriptor instead.
 func (*Plan) Descriptor() ([]byte, []int) {
-	return file_creto_v1_customer_proto_rawDescGZIP(), []int{10}
+	return file_creto_v1_customer_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Plan) GetName() string {
@@ -797,7 +1018,7 @@ type Fee struct {
 
 func (x *Fee) Reset() {
 	*x = Fee{}
-	mi := &file_creto_v1_customer_proto_msgTypes[11]
+	mi := &file_creto_v1_customer_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -809,7 +1030,7 @@ func (x *Fee) String() string {
 func (*Fee) ProtoMessage() {}
 
 func (x *Fee) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_customer_proto_msgTypes[11]
+	mi := &file_creto_v1_customer_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -822,7 +1043,7 @@ func (x *Fee) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fee.ProtoReflect.Descriptor instead.
 func (*Fee) Descriptor() ([]byte, []int) {
-	return file_creto_v1_customer_proto_rawDescGZIP(), []int{11}
+	return file_creto_v1_customer_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Fee) GetName() string {
@@ -866,7 +1087,7 @@ type ListSubscriptionsRequest struct {
 
 func (x *ListSubscriptionsRequest) Reset() {
 	*x = ListSubscriptionsRequest{}
-	mi := &file_creto_v1_customer_proto_msgTypes[12]
+	mi := &file_creto_v1_customer_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -878,7 +1099,7 @@ func (x *ListSubscriptionsRequest) String() string {
 func (*ListSubscriptionsRequest) ProtoMessage() {}
 
 func (x *ListSubscriptionsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_customer_proto_msgTypes[12]
+	mi := &file_creto_v1_customer_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -891,7 +1112,7 @@ func (x *ListSubscriptionsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSubscriptionsRequest.ProtoReflect.Descriptor instead.
 func (*ListSubscriptionsRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_customer_proto_rawDescGZIP(), []int{12}
+	return file_creto_v1_customer_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ListSubscriptionsRequest) GetTenant() []byte {
@@ -934,7 +1155,7 @@ type ListSubscriptionsResponse struct {
 
 func (x *ListSubscriptionsResponse) Reset() {
 	*x = ListSubscriptionsResponse{}
-	mi := &file_creto_v1_customer_proto_msgTypes[13]
+	mi := &file_creto_v1_customer_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -946,7 +1167,7 @@ func (x *ListSubscriptionsResponse) String() string {
 func (*ListSubscriptionsResponse) ProtoMessage() {}
 
 func (x *ListSubscriptionsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_customer_proto_msgTypes[13]
+	mi := &file_creto_v1_customer_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -959,7 +1180,7 @@ func (x *ListSubscriptionsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSubscriptionsResponse.ProtoReflect.Descriptor instead.
 func (*ListSubscriptionsResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_customer_proto_rawDescGZIP(), []int{13}
+	return file_creto_v1_customer_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ListSubscriptionsResponse) GetSubscriptions() []*Subscription {
@@ -1011,7 +1232,7 @@ type Subscription struct {
 
 func (x *Subscription) Reset() {
 	*x = Subscription{}
-	mi := &file_creto_v1_customer_proto_msgTypes[14]
+	mi := &file_creto_v1_customer_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1023,7 +1244,7 @@ func (x *Subscription) String() string {
 func (*Subscription) ProtoMessage() {}
 
 func (x *Subscription) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_customer_proto_msgTypes[14]
+	mi := &file_creto_v1_customer_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1036,7 +1257,7 @@ func (x *Subscription) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Subscription.ProtoReflect.Descriptor instead.
 func (*Subscription) Descriptor() ([]byte, []int) {
-	return file_creto_v1_customer_proto_rawDescGZIP(), []int{14}
+	return file_creto_v1_customer_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Subscription) GetId() []byte {
@@ -1161,7 +1382,7 @@ type ResolvePayerRequest struct {
 
 func (x *ResolvePayerRequest) Reset() {
 	*x = ResolvePayerRequest{}
-	mi := &file_creto_v1_customer_proto_msgTypes[15]
+	mi := &file_creto_v1_customer_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1173,7 +1394,7 @@ func (x *ResolvePayerRequest) String() string {
 func (*ResolvePayerRequest) ProtoMessage() {}
 
 func (x *ResolvePayerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_customer_proto_msgTypes[15]
+	mi := &file_creto_v1_customer_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1186,7 +1407,7 @@ func (x *ResolvePayerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResolvePayerRequest.ProtoReflect.Descriptor instead.
 func (*ResolvePayerRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_customer_proto_rawDescGZIP(), []int{15}
+	return file_creto_v1_customer_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ResolvePayerRequest) GetTenant() []byte {
@@ -1275,7 +1496,7 @@ type ResolvePayerResponse struct {
 
 func (x *ResolvePayerResponse) Reset() {
 	*x = ResolvePayerResponse{}
-	mi := &file_creto_v1_customer_proto_msgTypes[16]
+	mi := &file_creto_v1_customer_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1287,7 +1508,7 @@ func (x *ResolvePayerResponse) String() string {
 func (*ResolvePayerResponse) ProtoMessage() {}
 
 func (x *ResolvePayerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_customer_proto_msgTypes[16]
+	mi := &file_creto_v1_customer_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1300,7 +1521,7 @@ func (x *ResolvePayerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResolvePayerResponse.ProtoReflect.Descriptor instead.
 func (*ResolvePayerResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_customer_proto_rawDescGZIP(), []int{16}
+	return file_creto_v1_customer_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ResolvePayerResponse) GetCustomer() []byte {
@@ -1344,7 +1565,7 @@ type ListUnassignedRequest struct {
 
 func (x *ListUnassignedRequest) Reset() {
 	*x = ListUnassignedRequest{}
-	mi := &file_creto_v1_customer_proto_msgTypes[17]
+	mi := &file_creto_v1_customer_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1356,7 +1577,7 @@ func (x *ListUnassignedRequest) String() string {
 func (*ListUnassignedRequest) ProtoMessage() {}
 
 func (x *ListUnassignedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_customer_proto_msgTypes[17]
+	mi := &file_creto_v1_customer_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1369,7 +1590,7 @@ func (x *ListUnassignedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListUnassignedRequest.ProtoReflect.Descriptor instead.
 func (*ListUnassignedRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_customer_proto_rawDescGZIP(), []int{17}
+	return file_creto_v1_customer_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ListUnassignedRequest) GetTenant() []byte {
@@ -1411,7 +1632,7 @@ type ListUnassignedResponse struct {
 
 func (x *ListUnassignedResponse) Reset() {
 	*x = ListUnassignedResponse{}
-	mi := &file_creto_v1_customer_proto_msgTypes[18]
+	mi := &file_creto_v1_customer_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1423,7 +1644,7 @@ func (x *ListUnassignedResponse) String() string {
 func (*ListUnassignedResponse) ProtoMessage() {}
 
 func (x *ListUnassignedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_customer_proto_msgTypes[18]
+	mi := &file_creto_v1_customer_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1436,7 +1657,7 @@ func (x *ListUnassignedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListUnassignedResponse.ProtoReflect.Descriptor instead.
 func (*ListUnassignedResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_customer_proto_rawDescGZIP(), []int{18}
+	return file_creto_v1_customer_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ListUnassignedResponse) GetIds() []*UnassignedId {
@@ -1475,7 +1696,7 @@ type UnassignedId struct {
 
 func (x *UnassignedId) Reset() {
 	*x = UnassignedId{}
-	mi := &file_creto_v1_customer_proto_msgTypes[19]
+	mi := &file_creto_v1_customer_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1487,7 +1708,7 @@ func (x *UnassignedId) String() string {
 func (*UnassignedId) ProtoMessage() {}
 
 func (x *UnassignedId) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_customer_proto_msgTypes[19]
+	mi := &file_creto_v1_customer_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1500,7 +1721,7 @@ func (x *UnassignedId) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnassignedId.ProtoReflect.Descriptor instead.
 func (*UnassignedId) Descriptor() ([]byte, []int) {
-	return file_creto_v1_customer_proto_rawDescGZIP(), []int{19}
+	return file_creto_v1_customer_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *UnassignedId) GetExternalId() []byte {
@@ -1556,11 +1777,28 @@ const file_creto_v1_customer_proto_rawDesc = "" +
 	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12\x17\n" +
 	"\x02id\x18\x02 \x01(\fB\a\xbaH\x04z\x02h\x10R\x02id\x12\x19\n" +
 	"\x05index\x18\x03 \x01(\x04H\x00R\x05index\x88\x01\x01B\b\n" +
-	"\x06_index\"\x98\x01\n" +
+	"\x06_index\"\xc7\x01\n" +
 	"\x13GetCustomerResponse\x12.\n" +
 	"\bcustomer\x18\x01 \x01(\v2\x12.creto.v1.CustomerR\bcustomer\x12)\n" +
 	"\x04held\x18\x02 \x03(\v2\x15.creto.v1.HeldAccountR\x04held\x12&\n" +
-	"\x04read\x18\x03 \x01(\v2\x12.creto.v1.ReadInfoR\x04read\"\xa8\x01\n" +
+	"\x04read\x18\x03 \x01(\v2\x12.creto.v1.ReadInfoR\x04read\x12-\n" +
+	"\x05terms\x18\x04 \x01(\v2\x17.creto.v1.CustomerTermsR\x05terms\"\xdc\x01\n" +
+	"\rCustomerTerms\x12\x18\n" +
+	"\aversion\x18\x01 \x01(\rR\aversion\x128\n" +
+	"\tdiscounts\x18\x02 \x03(\v2\x1a.creto.v1.CustomerDiscountR\tdiscounts\x12+\n" +
+	"\x05taxes\x18\x03 \x03(\v2\x15.creto.v1.CustomerTaxR\x05taxes\x12\x15\n" +
+	"\x06no_tax\x18\x04 \x01(\bR\x05noTax\x12#\n" +
+	"\vdays_to_pay\x18\x05 \x01(\rH\x00R\tdaysToPay\x88\x01\x01B\x0e\n" +
+	"\f_days_to_pay\"\x8c\x01\n" +
+	"\x10CustomerDiscount\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
+	"\apercent\x18\x02 \x01(\tR\apercent\x12\x16\n" +
+	"\x06amount\x18\x03 \x01(\tR\x06amount\x12\x17\n" +
+	"\afrom_ns\x18\x04 \x01(\x03R\x06fromNs\x12\x19\n" +
+	"\buntil_ns\x18\x05 \x01(\x03R\auntilNs\";\n" +
+	"\vCustomerTax\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
+	"\apercent\x18\x02 \x01(\tR\apercent\"\xa8\x01\n" +
 	"\bCustomer\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\fR\x02id\x12\x18\n" +
 	"\aaccount\x18\x02 \x01(\fR\aaccount\x12\x1a\n" +
@@ -1702,67 +1940,73 @@ func file_creto_v1_customer_proto_rawDescGZIP() []byte {
 	return file_creto_v1_customer_proto_rawDescData
 }
 
-var file_creto_v1_customer_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
+var file_creto_v1_customer_proto_msgTypes = make([]protoimpl.MessageInfo, 23)
 var file_creto_v1_customer_proto_goTypes = []any{
 	(*ListCustomersRequest)(nil),      // 0: creto.v1.ListCustomersRequest
 	(*ListCustomersResponse)(nil),     // 1: creto.v1.ListCustomersResponse
 	(*GetCustomerRequest)(nil),        // 2: creto.v1.GetCustomerRequest
 	(*GetCustomerResponse)(nil),       // 3: creto.v1.GetCustomerResponse
-	(*Customer)(nil),                  // 4: creto.v1.Customer
-	(*HeldAccount)(nil),               // 5: creto.v1.HeldAccount
-	(*ListPlansRequest)(nil),          // 6: creto.v1.ListPlansRequest
-	(*ListPlansResponse)(nil),         // 7: creto.v1.ListPlansResponse
-	(*GetPlanRequest)(nil),            // 8: creto.v1.GetPlanRequest
-	(*GetPlanResponse)(nil),           // 9: creto.v1.GetPlanResponse
-	(*Plan)(nil),                      // 10: creto.v1.Plan
-	(*Fee)(nil),                       // 11: creto.v1.Fee
-	(*ListSubscriptionsRequest)(nil),  // 12: creto.v1.ListSubscriptionsRequest
-	(*ListSubscriptionsResponse)(nil), // 13: creto.v1.ListSubscriptionsResponse
-	(*Subscription)(nil),              // 14: creto.v1.Subscription
-	(*ResolvePayerRequest)(nil),       // 15: creto.v1.ResolvePayerRequest
-	(*ResolvePayerResponse)(nil),      // 16: creto.v1.ResolvePayerResponse
-	(*ListUnassignedRequest)(nil),     // 17: creto.v1.ListUnassignedRequest
-	(*ListUnassignedResponse)(nil),    // 18: creto.v1.ListUnassignedResponse
-	(*UnassignedId)(nil),              // 19: creto.v1.UnassignedId
-	(*ReadInfo)(nil),                  // 20: creto.v1.ReadInfo
-	(*Quantity)(nil),                  // 21: creto.v1.Quantity
+	(*CustomerTerms)(nil),             // 4: creto.v1.CustomerTerms
+	(*CustomerDiscount)(nil),          // 5: creto.v1.CustomerDiscount
+	(*CustomerTax)(nil),               // 6: creto.v1.CustomerTax
+	(*Customer)(nil),                  // 7: creto.v1.Customer
+	(*HeldAccount)(nil),               // 8: creto.v1.HeldAccount
+	(*ListPlansRequest)(nil),          // 9: creto.v1.ListPlansRequest
+	(*ListPlansResponse)(nil),         // 10: creto.v1.ListPlansResponse
+	(*GetPlanRequest)(nil),            // 11: creto.v1.GetPlanRequest
+	(*GetPlanResponse)(nil),           // 12: creto.v1.GetPlanResponse
+	(*Plan)(nil),                      // 13: creto.v1.Plan
+	(*Fee)(nil),                       // 14: creto.v1.Fee
+	(*ListSubscriptionsRequest)(nil),  // 15: creto.v1.ListSubscriptionsRequest
+	(*ListSubscriptionsResponse)(nil), // 16: creto.v1.ListSubscriptionsResponse
+	(*Subscription)(nil),              // 17: creto.v1.Subscription
+	(*ResolvePayerRequest)(nil),       // 18: creto.v1.ResolvePayerRequest
+	(*ResolvePayerResponse)(nil),      // 19: creto.v1.ResolvePayerResponse
+	(*ListUnassignedRequest)(nil),     // 20: creto.v1.ListUnassignedRequest
+	(*ListUnassignedResponse)(nil),    // 21: creto.v1.ListUnassignedResponse
+	(*UnassignedId)(nil),              // 22: creto.v1.UnassignedId
+	(*ReadInfo)(nil),                  // 23: creto.v1.ReadInfo
+	(*Quantity)(nil),                  // 24: creto.v1.Quantity
 }
 var file_creto_v1_customer_proto_depIdxs = []int32{
-	4,  // 0: creto.v1.ListCustomersResponse.customers:type_name -> creto.v1.Customer
-	20, // 1: creto.v1.ListCustomersResponse.read:type_name -> creto.v1.ReadInfo
-	4,  // 2: creto.v1.GetCustomerResponse.customer:type_name -> creto.v1.Customer
-	5,  // 3: creto.v1.GetCustomerResponse.held:type_name -> creto.v1.HeldAccount
-	20, // 4: creto.v1.GetCustomerResponse.read:type_name -> creto.v1.ReadInfo
-	10, // 5: creto.v1.ListPlansResponse.plans:type_name -> creto.v1.Plan
-	20, // 6: creto.v1.ListPlansResponse.read:type_name -> creto.v1.ReadInfo
-	10, // 7: creto.v1.GetPlanResponse.plan:type_name -> creto.v1.Plan
-	20, // 8: creto.v1.GetPlanResponse.read:type_name -> creto.v1.ReadInfo
-	11, // 9: creto.v1.Plan.fees:type_name -> creto.v1.Fee
-	21, // 10: creto.v1.Plan.included:type_name -> creto.v1.Quantity
-	14, // 11: creto.v1.ListSubscriptionsResponse.subscriptions:type_name -> creto.v1.Subscription
-	20, // 12: creto.v1.ListSubscriptionsResponse.read:type_name -> creto.v1.ReadInfo
-	20, // 13: creto.v1.ResolvePayerResponse.read:type_name -> creto.v1.ReadInfo
-	19, // 14: creto.v1.ListUnassignedResponse.ids:type_name -> creto.v1.UnassignedId
-	20, // 15: creto.v1.ListUnassignedResponse.read:type_name -> creto.v1.ReadInfo
-	0,  // 16: creto.v1.CustomerService.ListCustomers:input_type -> creto.v1.ListCustomersRequest
-	2,  // 17: creto.v1.CustomerService.GetCustomer:input_type -> creto.v1.GetCustomerRequest
-	6,  // 18: creto.v1.CustomerService.ListPlans:input_type -> creto.v1.ListPlansRequest
-	8,  // 19: creto.v1.CustomerService.GetPlan:input_type -> creto.v1.GetPlanRequest
-	12, // 20: creto.v1.CustomerService.ListSubscriptions:input_type -> creto.v1.ListSubscriptionsRequest
-	15, // 21: creto.v1.CustomerService.ResolvePayer:input_type -> creto.v1.ResolvePayerRequest
-	17, // 22: creto.v1.CustomerService.ListUnassigned:input_type -> creto.v1.ListUnassignedRequest
-	1,  // 23: creto.v1.CustomerService.ListCustomers:output_type -> creto.v1.ListCustomersResponse
-	3,  // 24: creto.v1.CustomerService.GetCustomer:output_type -> creto.v1.GetCustomerResponse
-	7,  // 25: creto.v1.CustomerService.ListPlans:output_type -> creto.v1.ListPlansResponse
-	9,  // 26: creto.v1.CustomerService.GetPlan:output_type -> creto.v1.GetPlanResponse
-	13, // 27: creto.v1.CustomerService.ListSubscriptions:output_type -> creto.v1.ListSubscriptionsResponse
-	16, // 28: creto.v1.CustomerService.ResolvePayer:output_type -> creto.v1.ResolvePayerResponse
-	18, // 29: creto.v1.CustomerService.ListUnassigned:output_type -> creto.v1.ListUnassignedResponse
-	23, // [23:30] is the sub-list for method output_type
-	16, // [16:23] is the sub-list for method input_type
-	16, // [16:16] is the sub-list for extension type_name
-	16, // [16:16] is the sub-list for extension extendee
-	0,  // [0:16] is the sub-list for field type_name
+	7,  // 0: creto.v1.ListCustomersResponse.customers:type_name -> creto.v1.Customer
+	23, // 1: creto.v1.ListCustomersResponse.read:type_name -> creto.v1.ReadInfo
+	7,  // 2: creto.v1.GetCustomerResponse.customer:type_name -> creto.v1.Customer
+	8,  // 3: creto.v1.GetCustomerResponse.held:type_name -> creto.v1.HeldAccount
+	23, // 4: creto.v1.GetCustomerResponse.read:type_name -> creto.v1.ReadInfo
+	4,  // 5: creto.v1.GetCustomerResponse.terms:type_name -> creto.v1.CustomerTerms
+	5,  // 6: creto.v1.CustomerTerms.discounts:type_name -> creto.v1.CustomerDiscount
+	6,  // 7: creto.v1.CustomerTerms.taxes:type_name -> creto.v1.CustomerTax
+	13, // 8: creto.v1.ListPlansResponse.plans:type_name -> creto.v1.Plan
+	23, // 9: creto.v1.ListPlansResponse.read:type_name -> creto.v1.ReadInfo
+	13, // 10: creto.v1.GetPlanResponse.plan:type_name -> creto.v1.Plan
+	23, // 11: creto.v1.GetPlanResponse.read:type_name -> creto.v1.ReadInfo
+	14, // 12: creto.v1.Plan.fees:type_name -> creto.v1.Fee
+	24, // 13: creto.v1.Plan.included:type_name -> creto.v1.Quantity
+	17, // 14: creto.v1.ListSubscriptionsResponse.subscriptions:type_name -> creto.v1.Subscription
+	23, // 15: creto.v1.ListSubscriptionsResponse.read:type_name -> creto.v1.ReadInfo
+	23, // 16: creto.v1.ResolvePayerResponse.read:type_name -> creto.v1.ReadInfo
+	22, // 17: creto.v1.ListUnassignedResponse.ids:type_name -> creto.v1.UnassignedId
+	23, // 18: creto.v1.ListUnassignedResponse.read:type_name -> creto.v1.ReadInfo
+	0,  // 19: creto.v1.CustomerService.ListCustomers:input_type -> creto.v1.ListCustomersRequest
+	2,  // 20: creto.v1.CustomerService.GetCustomer:input_type -> creto.v1.GetCustomerRequest
+	9,  // 21: creto.v1.CustomerService.ListPlans:input_type -> creto.v1.ListPlansRequest
+	11, // 22: creto.v1.CustomerService.GetPlan:input_type -> creto.v1.GetPlanRequest
+	15, // 23: creto.v1.CustomerService.ListSubscriptions:input_type -> creto.v1.ListSubscriptionsRequest
+	18, // 24: creto.v1.CustomerService.ResolvePayer:input_type -> creto.v1.ResolvePayerRequest
+	20, // 25: creto.v1.CustomerService.ListUnassigned:input_type -> creto.v1.ListUnassignedRequest
+	1,  // 26: creto.v1.CustomerService.ListCustomers:output_type -> creto.v1.ListCustomersResponse
+	3,  // 27: creto.v1.CustomerService.GetCustomer:output_type -> creto.v1.GetCustomerResponse
+	10, // 28: creto.v1.CustomerService.ListPlans:output_type -> creto.v1.ListPlansResponse
+	12, // 29: creto.v1.CustomerService.GetPlan:output_type -> creto.v1.GetPlanResponse
+	16, // 30: creto.v1.CustomerService.ListSubscriptions:output_type -> creto.v1.ListSubscriptionsResponse
+	19, // 31: creto.v1.CustomerService.ResolvePayer:output_type -> creto.v1.ResolvePayerResponse
+	21, // 32: creto.v1.CustomerService.ListUnassigned:output_type -> creto.v1.ListUnassignedResponse
+	26, // [26:33] is the sub-list for method output_type
+	19, // [19:26] is the sub-list for method input_type
+	19, // [19:19] is the sub-list for extension type_name
+	19, // [19:19] is the sub-list for extension extendee
+	0,  // [0:19] is the sub-list for field type_name
 }
 
 func init() { file_creto_v1_customer_proto_init() }
@@ -1772,20 +2016,21 @@ func file_creto_v1_customer_proto_init() {
 	}
 	file_creto_v1_common_proto_init()
 	file_creto_v1_customer_proto_msgTypes[2].OneofWrappers = []any{}
-	file_creto_v1_customer_proto_msgTypes[8].OneofWrappers = []any{}
-	file_creto_v1_customer_proto_msgTypes[15].OneofWrappers = []any{
+	file_creto_v1_customer_proto_msgTypes[4].OneofWrappers = []any{}
+	file_creto_v1_customer_proto_msgTypes[11].OneofWrappers = []any{}
+	file_creto_v1_customer_proto_msgTypes[18].OneofWrappers = []any{
 		(*ResolvePayerRequest_Account)(nil),
 		(*ResolvePayerRequest_ExternalSubscriptionId)(nil),
 		(*ResolvePayerRequest_ExternalCustomerId)(nil),
 	}
-	file_creto_v1_customer_proto_msgTypes[17].OneofWrappers = []any{}
+	file_creto_v1_customer_proto_msgTypes[20].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_creto_v1_customer_proto_rawDesc), len(file_creto_v1_customer_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   20,
+			NumMessages:   23,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

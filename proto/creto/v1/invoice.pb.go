@@ -121,16 +121,19 @@ type InvoiceOptions struct {
 	BookId string `protobuf:"bytes,3,opt,name=book_id,json=bookId,proto3" json:"book_id,omitempty"`
 	// A price book as JSON, instead of a stored one.
 	Book string `protobuf:"bytes,4,opt,name=book,proto3" json:"book,omitempty"`
-	// Percentages of the net amount, or one named none. Default except in DraftInvoices: the last invoice's.
-	Taxes     []*InvoiceRate `protobuf:"bytes,5,rep,name=taxes,proto3" json:"taxes,omitempty"`
+	// Percentages of the net amount, or one named none, for a customer without stored tax rates.
+	// Default except in DraftInvoices: the last invoice's.
+	Taxes []*InvoiceRate `protobuf:"bytes,5,rep,name=taxes,proto3" json:"taxes,omitempty"`
+	// They apply after the customer's stored discounts, and replace those with the same name.
 	Discounts []*InvoiceRate `protobuf:"bytes,6,rep,name=discounts,proto3" json:"discounts,omitempty"`
 	// Extra lines, before tax.
 	ExtraLines []*InvoiceRate `protobuf:"bytes,7,rep,name=extra_lines,json=extraLines,proto3" json:"extra_lines,omitempty"`
 	Seller     string         `protobuf:"bytes,8,opt,name=seller,proto3" json:"seller,omitempty"`
 	// Default: the customer's name, address and tax ID.
 	Buyer string `protobuf:"bytes,9,opt,name=buyer,proto3" json:"buyer,omitempty"`
-	Due   string `protobuf:"bytes,10,opt,name=due,proto3" json:"due,omitempty"`
-	Note  string `protobuf:"bytes,11,opt,name=note,proto3" json:"note,omitempty"`
+	// Due date, such as 2027-01-31, for a customer without stored days to pay.
+	Due  string `protobuf:"bytes,10,opt,name=due,proto3" json:"due,omitempty"`
+	Note string `protobuf:"bytes,11,opt,name=note,proto3" json:"note,omitempty"`
 	// Bill part of a period and defer end-of-period charges to its last invoice.
 	Interim bool `protobuf:"varint,12,opt,name=interim,proto3" json:"interim,omitempty"`
 	// Use one set of tiers even if the period spans several months.
@@ -146,7 +149,9 @@ type InvoiceOptions struct {
 	StateAllowances bool `protobuf:"varint,17,opt,name=state_allowances,json=stateAllowances,proto3" json:"state_allowances,omitempty"`
 	// Continue if the archive has lost events that the invoice depends on, and an admin has accepted
 	// the loss. Their usage is not billed, and the invoice's note says so.
-	LeaveLost     bool `protobuf:"varint,18,opt,name=leave_lost,json=leaveLost,proto3" json:"leave_lost,omitempty"`
+	LeaveLost bool `protobuf:"varint,18,opt,name=leave_lost,json=leaveLost,proto3" json:"leave_lost,omitempty"`
+	// Apply taxes and due, if they are set, in place of the customer's stored terms. The invoice says so.
+	OverrideTerms bool `protobuf:"varint,19,opt,name=override_terms,json=overrideTerms,proto3" json:"override_terms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -303,6 +308,13 @@ func (x *InvoiceOptions) GetStateAllowances() bool {
 func (x *InvoiceOptions) GetLeaveLost() bool {
 	if x != nil {
 		return x.LeaveLost
+	}
+	return false
+}
+
+func (x *InvoiceOptions) GetOverrideTerms() bool {
+	if x != nil {
+		return x.OverrideTerms
 	}
 	return false
 }
@@ -773,6 +785,129 @@ func (x *GetInvoiceDocumentRequest) GetNumber() string {
 	return ""
 }
 
+type GetCreditNoteRequest struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Tenant []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Number string                 `protobuf:"bytes,2,opt,name=number,proto3" json:"number,omitempty"`
+	// Also return the evidence file.
+	WithEvidence  bool `protobuf:"varint,3,opt,name=with_evidence,json=withEvidence,proto3" json:"with_evidence,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetCreditNoteRequest) Reset() {
+	*x = GetCreditNoteRequest{}
+	mi := &file_creto_v1_invoice_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetCreditNoteRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetCreditNoteRequest) ProtoMessage() {}
+
+func (x *GetCreditNoteRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_invoice_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetCreditNoteRequest.ProtoReflect.Descriptor instead.
+func (*GetCreditNoteRequest) Descriptor() ([]byte, []int) {
+	return file_creto_v1_invoice_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *GetCreditNoteRequest) GetTenant() []byte {
+	if x != nil {
+		return x.Tenant
+	}
+	return nil
+}
+
+func (x *GetCreditNoteRequest) GetNumber() string {
+	if x != nil {
+		return x.Number
+	}
+	return ""
+}
+
+func (x *GetCreditNoteRequest) GetWithEvidence() bool {
+	if x != nil {
+		return x.WithEvidence
+	}
+	return false
+}
+
+type GetCreditNoteResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The credit note in the JSON format of the creto invoice commands.
+	Document string `protobuf:"bytes,1,opt,name=document,proto3" json:"document,omitempty"`
+	// The file with which creto invoice verify checks the document offline.
+	Evidence      []byte    `protobuf:"bytes,2,opt,name=evidence,proto3" json:"evidence,omitempty"`
+	Read          *ReadInfo `protobuf:"bytes,3,opt,name=read,proto3" json:"read,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetCreditNoteResponse) Reset() {
+	*x = GetCreditNoteResponse{}
+	mi := &file_creto_v1_invoice_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetCreditNoteResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetCreditNoteResponse) ProtoMessage() {}
+
+func (x *GetCreditNoteResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_creto_v1_invoice_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetCreditNoteResponse.ProtoReflect.Descriptor instead.
+func (*GetCreditNoteResponse) Descriptor() ([]byte, []int) {
+	return file_creto_v1_invoice_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *GetCreditNoteResponse) GetDocument() string {
+	if x != nil {
+		return x.Document
+	}
+	return ""
+}
+
+func (x *GetCreditNoteResponse) GetEvidence() []byte {
+	if x != nil {
+		return x.Evidence
+	}
+	return nil
+}
+
+func (x *GetCreditNoteResponse) GetRead() *ReadInfo {
+	if x != nil {
+		return x.Read
+	}
+	return nil
+}
+
 type StreamEvidenceRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Tenant []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
@@ -788,7 +923,7 @@ type StreamEvidenceRequest struct {
 
 func (x *StreamEvidenceRequest) Reset() {
 	*x = StreamEvidenceRequest{}
-	mi := &file_creto_v1_invoice_proto_msgTypes[8]
+	mi := &file_creto_v1_invoice_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -800,7 +935,7 @@ func (x *StreamEvidenceRequest) String() string {
 func (*StreamEvidenceRequest) ProtoMessage() {}
 
 func (x *StreamEvidenceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_invoice_proto_msgTypes[8]
+	mi := &file_creto_v1_invoice_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -813,7 +948,7 @@ func (x *StreamEvidenceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StreamEvidenceRequest.ProtoReflect.Descriptor instead.
 func (*StreamEvidenceRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_invoice_proto_rawDescGZIP(), []int{8}
+	return file_creto_v1_invoice_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *StreamEvidenceRequest) GetTenant() []byte {
@@ -864,7 +999,7 @@ type EvidenceChunk struct {
 
 func (x *EvidenceChunk) Reset() {
 	*x = EvidenceChunk{}
-	mi := &file_creto_v1_invoice_proto_msgTypes[9]
+	mi := &file_creto_v1_invoice_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -876,7 +1011,7 @@ func (x *EvidenceChunk) String() string {
 func (*EvidenceChunk) ProtoMessage() {}
 
 func (x *EvidenceChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_invoice_proto_msgTypes[9]
+	mi := &file_creto_v1_invoice_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -889,7 +1024,7 @@ func (x *EvidenceChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EvidenceChunk.ProtoReflect.Descriptor instead.
 func (*EvidenceChunk) Descriptor() ([]byte, []int) {
-	return file_creto_v1_invoice_proto_rawDescGZIP(), []int{9}
+	return file_creto_v1_invoice_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *EvidenceChunk) GetDocument() uint32 {
@@ -947,7 +1082,7 @@ type GetBookTextRequest struct {
 
 func (x *GetBookTextRequest) Reset() {
 	*x = GetBookTextRequest{}
-	mi := &file_creto_v1_invoice_proto_msgTypes[10]
+	mi := &file_creto_v1_invoice_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -959,7 +1094,7 @@ func (x *GetBookTextRequest) String() string {
 func (*GetBookTextRequest) ProtoMessage() {}
 
 func (x *GetBookTextRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_invoice_proto_msgTypes[10]
+	mi := &file_creto_v1_invoice_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -972,7 +1107,7 @@ func (x *GetBookTextRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetBookTextRequest.ProtoReflect.Descriptor instead.
 func (*GetBookTextRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_invoice_proto_rawDescGZIP(), []int{10}
+	return file_creto_v1_invoice_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *GetBookTextRequest) GetTenant() []byte {
@@ -1007,7 +1142,7 @@ type GetBookTextResponse struct {
 
 func (x *GetBookTextResponse) Reset() {
 	*x = GetBookTextResponse{}
-	mi := &file_creto_v1_invoice_proto_msgTypes[11]
+	mi := &file_creto_v1_invoice_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1019,7 +1154,7 @@ func (x *GetBookTextResponse) String() string {
 func (*GetBookTextResponse) ProtoMessage() {}
 
 func (x *GetBookTextResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_invoice_proto_msgTypes[11]
+	mi := &file_creto_v1_invoice_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1032,7 +1167,7 @@ func (x *GetBookTextResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetBookTextResponse.ProtoReflect.Descriptor instead.
 func (*GetBookTextResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_invoice_proto_rawDescGZIP(), []int{11}
+	return file_creto_v1_invoice_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *GetBookTextResponse) GetText() string {
@@ -1072,7 +1207,7 @@ type ListAllowancesRequest struct {
 
 func (x *ListAllowancesRequest) Reset() {
 	*x = ListAllowancesRequest{}
-	mi := &file_creto_v1_invoice_proto_msgTypes[12]
+	mi := &file_creto_v1_invoice_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1084,7 +1219,7 @@ func (x *ListAllowancesRequest) String() string {
 func (*ListAllowancesRequest) ProtoMessage() {}
 
 func (x *ListAllowancesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_invoice_proto_msgTypes[12]
+	mi := &file_creto_v1_invoice_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1097,7 +1232,7 @@ func (x *ListAllowancesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAllowancesRequest.ProtoReflect.Descriptor instead.
 func (*ListAllowancesRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_invoice_proto_rawDescGZIP(), []int{12}
+	return file_creto_v1_invoice_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ListAllowancesRequest) GetTenant() []byte {
@@ -1172,7 +1307,7 @@ type ListAllowancesResponse struct {
 
 func (x *ListAllowancesResponse) Reset() {
 	*x = ListAllowancesResponse{}
-	mi := &file_creto_v1_invoice_proto_msgTypes[13]
+	mi := &file_creto_v1_invoice_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1184,7 +1319,7 @@ func (x *ListAllowancesResponse) String() string {
 func (*ListAllowancesResponse) ProtoMessage() {}
 
 func (x *ListAllowancesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_invoice_proto_msgTypes[13]
+	mi := &file_creto_v1_invoice_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1197,7 +1332,7 @@ func (x *ListAllowancesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAllowancesResponse.ProtoReflect.Descriptor instead.
 func (*ListAllowancesResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_invoice_proto_rawDescGZIP(), []int{13}
+	return file_creto_v1_invoice_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ListAllowancesResponse) GetAllowances() []*Allowance {
@@ -1264,7 +1399,7 @@ type InvoicedPeriod struct {
 
 func (x *InvoicedPeriod) Reset() {
 	*x = InvoicedPeriod{}
-	mi := &file_creto_v1_invoice_proto_msgTypes[14]
+	mi := &file_creto_v1_invoice_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1276,7 +1411,7 @@ func (x *InvoicedPeriod) String() string {
 func (*InvoicedPeriod) ProtoMessage() {}
 
 func (x *InvoicedPeriod) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_invoice_proto_msgTypes[14]
+	mi := &file_creto_v1_invoice_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1289,7 +1424,7 @@ func (x *InvoicedPeriod) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InvoicedPeriod.ProtoReflect.Descriptor instead.
 func (*InvoicedPeriod) Descriptor() ([]byte, []int) {
-	return file_creto_v1_invoice_proto_rawDescGZIP(), []int{14}
+	return file_creto_v1_invoice_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *InvoicedPeriod) GetIncluded() []*IncludedUnits {
@@ -1324,7 +1459,7 @@ type IncludedUnits struct {
 
 func (x *IncludedUnits) Reset() {
 	*x = IncludedUnits{}
-	mi := &file_creto_v1_invoice_proto_msgTypes[15]
+	mi := &file_creto_v1_invoice_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1336,7 +1471,7 @@ func (x *IncludedUnits) String() string {
 func (*IncludedUnits) ProtoMessage() {}
 
 func (x *IncludedUnits) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_invoice_proto_msgTypes[15]
+	mi := &file_creto_v1_invoice_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1349,7 +1484,7 @@ func (x *IncludedUnits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IncludedUnits.ProtoReflect.Descriptor instead.
 func (*IncludedUnits) Descriptor() ([]byte, []int) {
-	return file_creto_v1_invoice_proto_rawDescGZIP(), []int{15}
+	return file_creto_v1_invoice_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *IncludedUnits) GetMeter() string {
@@ -1388,7 +1523,7 @@ type ListCorrectionsRequest struct {
 
 func (x *ListCorrectionsRequest) Reset() {
 	*x = ListCorrectionsRequest{}
-	mi := &file_creto_v1_invoice_proto_msgTypes[16]
+	mi := &file_creto_v1_invoice_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1400,7 +1535,7 @@ func (x *ListCorrectionsRequest) String() string {
 func (*ListCorrectionsRequest) ProtoMessage() {}
 
 func (x *ListCorrectionsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_invoice_proto_msgTypes[16]
+	mi := &file_creto_v1_invoice_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1413,7 +1548,7 @@ func (x *ListCorrectionsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListCorrectionsRequest.ProtoReflect.Descriptor instead.
 func (*ListCorrectionsRequest) Descriptor() ([]byte, []int) {
-	return file_creto_v1_invoice_proto_rawDescGZIP(), []int{16}
+	return file_creto_v1_invoice_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ListCorrectionsRequest) GetTenant() []byte {
@@ -1490,7 +1625,7 @@ type ListCorrectionsResponse struct {
 
 func (x *ListCorrectionsResponse) Reset() {
 	*x = ListCorrectionsResponse{}
-	mi := &file_creto_v1_invoice_proto_msgTypes[17]
+	mi := &file_creto_v1_invoice_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1502,7 +1637,7 @@ func (x *ListCorrectionsResponse) String() string {
 func (*ListCorrectionsResponse) ProtoMessage() {}
 
 func (x *ListCorrectionsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_invoice_proto_msgTypes[17]
+	mi := &file_creto_v1_invoice_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1515,7 +1650,7 @@ func (x *ListCorrectionsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListCorrectionsResponse.ProtoReflect.Descriptor instead.
 func (*ListCorrectionsResponse) Descriptor() ([]byte, []int) {
-	return file_creto_v1_invoice_proto_rawDescGZIP(), []int{17}
+	return file_creto_v1_invoice_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ListCorrectionsResponse) GetLines() []*InvoiceCorrection {
@@ -1576,7 +1711,7 @@ type InvoiceCorrection struct {
 
 func (x *InvoiceCorrection) Reset() {
 	*x = InvoiceCorrection{}
-	mi := &file_creto_v1_invoice_proto_msgTypes[18]
+	mi := &file_creto_v1_invoice_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1588,7 +1723,7 @@ func (x *InvoiceCorrection) String() string {
 func (*InvoiceCorrection) ProtoMessage() {}
 
 func (x *InvoiceCorrection) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_invoice_proto_msgTypes[18]
+	mi := &file_creto_v1_invoice_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1601,7 +1736,7 @@ func (x *InvoiceCorrection) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InvoiceCorrection.ProtoReflect.Descriptor instead.
 func (*InvoiceCorrection) Descriptor() ([]byte, []int) {
-	return file_creto_v1_invoice_proto_rawDescGZIP(), []int{18}
+	return file_creto_v1_invoice_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *InvoiceCorrection) GetName() string {
@@ -1656,7 +1791,7 @@ type Allowance struct {
 
 func (x *Allowance) Reset() {
 	*x = Allowance{}
-	mi := &file_creto_v1_invoice_proto_msgTypes[19]
+	mi := &file_creto_v1_invoice_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1668,7 +1803,7 @@ func (x *Allowance) String() string {
 func (*Allowance) ProtoMessage() {}
 
 func (x *Allowance) ProtoReflect() protoreflect.Message {
-	mi := &file_creto_v1_invoice_proto_msgTypes[19]
+	mi := &file_creto_v1_invoice_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1681,7 +1816,7 @@ func (x *Allowance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Allowance.ProtoReflect.Descriptor instead.
 func (*Allowance) Descriptor() ([]byte, []int) {
-	return file_creto_v1_invoice_proto_rawDescGZIP(), []int{19}
+	return file_creto_v1_invoice_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Allowance) GetSubscription() []byte {
@@ -1738,7 +1873,7 @@ const file_creto_v1_invoice_proto_rawDesc = "" +
 	"\aoptions\x18\x04 \x01(\v2\x18.creto.v1.InvoiceOptionsR\aoptions\x12(\n" +
 	"\vtenant_text\x18e \x01(\tB\a\xbaH\x04r\x02\x18\x1aR\n" +
 	"tenantText\x12,\n" +
-	"\rcustomer_text\x18f \x01(\tB\a\xbaH\x04r\x02\x18\x1aR\fcustomerText\"\xbf\x05\n" +
+	"\rcustomer_text\x18f \x01(\tB\a\xbaH\x04r\x02\x18\x1aR\fcustomerText\"\xe6\x05\n" +
 	"\x0eInvoiceOptions\x12%\n" +
 	"\afrom_ns\x18\x01 \x01(\x03B\a\xbaH\x04\"\x02(\x00H\x00R\x06fromNs\x88\x01\x01\x12\x1c\n" +
 	"\x05to_ns\x18\x02 \x01(\x03B\a\xbaH\x04\"\x02(\x00R\x04toNs\x12!\n" +
@@ -1761,7 +1896,8 @@ const file_creto_v1_invoice_proto_rawDesc = "" +
 	"\x06series\x18\x10 \x01(\tB\a\xbaH\x04r\x02\x18\x10R\x06series\x12)\n" +
 	"\x10state_allowances\x18\x11 \x01(\bR\x0fstateAllowances\x12\x1d\n" +
 	"\n" +
-	"leave_lost\x18\x12 \x01(\bR\tleaveLostB\n" +
+	"leave_lost\x18\x12 \x01(\bR\tleaveLost\x12%\n" +
+	"\x0eoverride_terms\x18\x13 \x01(\bR\roverrideTermsB\n" +
 	"\n" +
 	"\b_from_ns\"q\n" +
 	"\vInvoiceRate\x12\x1e\n" +
@@ -1800,7 +1936,15 @@ const file_creto_v1_invoice_proto_rawDesc = "" +
 	"\x04read\x18\x04 \x01(\v2\x12.creto.v1.ReadInfoR\x04read\"_\n" +
 	"\x19GetInvoiceDocumentRequest\x12\x1f\n" +
 	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12!\n" +
-	"\x06number\x18\x02 \x01(\tB\t\xbaH\x06r\x04\x10\x01\x18%R\x06number\"\x96\x01\n" +
+	"\x06number\x18\x02 \x01(\tB\t\xbaH\x06r\x04\x10\x01\x18%R\x06number\"\x7f\n" +
+	"\x14GetCreditNoteRequest\x12\x1f\n" +
+	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12!\n" +
+	"\x06number\x18\x02 \x01(\tB\t\xbaH\x06r\x04\x10\x01\x18%R\x06number\x12#\n" +
+	"\rwith_evidence\x18\x03 \x01(\bR\fwithEvidence\"w\n" +
+	"\x15GetCreditNoteResponse\x12\x1a\n" +
+	"\bdocument\x18\x01 \x01(\tR\bdocument\x12\x1a\n" +
+	"\bevidence\x18\x02 \x01(\fR\bevidence\x12&\n" +
+	"\x04read\x18\x03 \x01(\v2\x12.creto.v1.ReadInfoR\x04read\"\x96\x01\n" +
 	"\x15StreamEvidenceRequest\x12\x1f\n" +
 	"\x06tenant\x18\x01 \x01(\fB\a\xbaH\x04z\x02h\x10R\x06tenant\x12)\n" +
 	"\tdocuments\x18\x02 \x03(\tB\v\xbaH\b\x92\x01\x05\b\x01\x10\xe8\aR\tdocuments\x12\x12\n" +
@@ -1878,12 +2022,13 @@ const file_creto_v1_invoice_proto_rawDesc = "" +
 	"\afrom_ns\x18\x03 \x01(\x03R\x06fromNs\x12\x13\n" +
 	"\x05to_ns\x18\x04 \x01(\x03R\x04toNs\x12\x14\n" +
 	"\x05units\x18\x05 \x01(\tR\x05units\x12\x12\n" +
-	"\x04used\x18\x06 \x01(\tR\x04used2\xda\x03\n" +
+	"\x04used\x18\x06 \x01(\tR\x04used2\xac\x04\n" +
 	"\x0eInvoiceService\x12C\n" +
 	"\x0ePreviewInvoice\x12\x18.creto.v1.InvoiceRequest\x1a\x17.creto.v1.InvoiceResult\x12A\n" +
 	"\fIssueInvoice\x12\x18.creto.v1.InvoiceRequest\x1a\x17.creto.v1.InvoiceResult\x12R\n" +
 	"\rDraftInvoices\x12\x1e.creto.v1.DraftInvoicesRequest\x1a\x1f.creto.v1.DraftInvoicesResponse0\x01\x12R\n" +
-	"\x12GetInvoiceDocument\x12#.creto.v1.GetInvoiceDocumentRequest\x1a\x17.creto.v1.InvoiceResult\x12L\n" +
+	"\x12GetInvoiceDocument\x12#.creto.v1.GetInvoiceDocumentRequest\x1a\x17.creto.v1.InvoiceResult\x12P\n" +
+	"\rGetCreditNote\x12\x1e.creto.v1.GetCreditNoteRequest\x1a\x1f.creto.v1.GetCreditNoteResponse\x12L\n" +
 	"\x0eStreamEvidence\x12\x1f.creto.v1.StreamEvidenceRequest\x1a\x17.creto.v1.EvidenceChunk0\x01\x12J\n" +
 	"\vGetBookText\x12\x1c.creto.v1.GetBookTextRequest\x1a\x1d.creto.v1.GetBookTextResponse2\xbf\x01\n" +
 	"\x10AllowanceService\x12S\n" +
@@ -1902,7 +2047,7 @@ func file_creto_v1_invoice_proto_rawDescGZIP() []byte {
 	return file_creto_v1_invoice_proto_rawDescData
 }
 
-var file_creto_v1_invoice_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
+var file_creto_v1_invoice_proto_msgTypes = make([]protoimpl.MessageInfo, 22)
 var file_creto_v1_invoice_proto_goTypes = []any{
 	(*InvoiceRequest)(nil),            // 0: creto.v1.InvoiceRequest
 	(*InvoiceOptions)(nil),            // 1: creto.v1.InvoiceOptions
@@ -1912,70 +2057,75 @@ var file_creto_v1_invoice_proto_goTypes = []any{
 	(*DraftInvoicesRequest)(nil),      // 5: creto.v1.DraftInvoicesRequest
 	(*DraftInvoicesResponse)(nil),     // 6: creto.v1.DraftInvoicesResponse
 	(*GetInvoiceDocumentRequest)(nil), // 7: creto.v1.GetInvoiceDocumentRequest
-	(*StreamEvidenceRequest)(nil),     // 8: creto.v1.StreamEvidenceRequest
-	(*EvidenceChunk)(nil),             // 9: creto.v1.EvidenceChunk
-	(*GetBookTextRequest)(nil),        // 10: creto.v1.GetBookTextRequest
-	(*GetBookTextResponse)(nil),       // 11: creto.v1.GetBookTextResponse
-	(*ListAllowancesRequest)(nil),     // 12: creto.v1.ListAllowancesRequest
-	(*ListAllowancesResponse)(nil),    // 13: creto.v1.ListAllowancesResponse
-	(*InvoicedPeriod)(nil),            // 14: creto.v1.InvoicedPeriod
-	(*IncludedUnits)(nil),             // 15: creto.v1.IncludedUnits
-	(*ListCorrectionsRequest)(nil),    // 16: creto.v1.ListCorrectionsRequest
-	(*ListCorrectionsResponse)(nil),   // 17: creto.v1.ListCorrectionsResponse
-	(*InvoiceCorrection)(nil),         // 18: creto.v1.InvoiceCorrection
-	(*Allowance)(nil),                 // 19: creto.v1.Allowance
-	(*Invoice)(nil),                   // 20: creto.v1.Invoice
-	(*ReadInfo)(nil),                  // 21: creto.v1.ReadInfo
-	(*Progress)(nil),                  // 22: creto.v1.Progress
+	(*GetCreditNoteRequest)(nil),      // 8: creto.v1.GetCreditNoteRequest
+	(*GetCreditNoteResponse)(nil),     // 9: creto.v1.GetCreditNoteResponse
+	(*StreamEvidenceRequest)(nil),     // 10: creto.v1.StreamEvidenceRequest
+	(*EvidenceChunk)(nil),             // 11: creto.v1.EvidenceChunk
+	(*GetBookTextRequest)(nil),        // 12: creto.v1.GetBookTextRequest
+	(*GetBookTextResponse)(nil),       // 13: creto.v1.GetBookTextResponse
+	(*ListAllowancesRequest)(nil),     // 14: creto.v1.ListAllowancesRequest
+	(*ListAllowancesResponse)(nil),    // 15: creto.v1.ListAllowancesResponse
+	(*InvoicedPeriod)(nil),            // 16: creto.v1.InvoicedPeriod
+	(*IncludedUnits)(nil),             // 17: creto.v1.IncludedUnits
+	(*ListCorrectionsRequest)(nil),    // 18: creto.v1.ListCorrectionsRequest
+	(*ListCorrectionsResponse)(nil),   // 19: creto.v1.ListCorrectionsResponse
+	(*InvoiceCorrection)(nil),         // 20: creto.v1.InvoiceCorrection
+	(*Allowance)(nil),                 // 21: creto.v1.Allowance
+	(*Invoice)(nil),                   // 22: creto.v1.Invoice
+	(*ReadInfo)(nil),                  // 23: creto.v1.ReadInfo
+	(*Progress)(nil),                  // 24: creto.v1.Progress
 }
 var file_creto_v1_invoice_proto_depIdxs = []int32{
 	1,  // 0: creto.v1.InvoiceRequest.options:type_name -> creto.v1.InvoiceOptions
 	2,  // 1: creto.v1.InvoiceOptions.taxes:type_name -> creto.v1.InvoiceRate
 	2,  // 2: creto.v1.InvoiceOptions.discounts:type_name -> creto.v1.InvoiceRate
 	2,  // 3: creto.v1.InvoiceOptions.extra_lines:type_name -> creto.v1.InvoiceRate
-	20, // 4: creto.v1.InvoiceResult.issued:type_name -> creto.v1.Invoice
+	22, // 4: creto.v1.InvoiceResult.issued:type_name -> creto.v1.Invoice
 	4,  // 5: creto.v1.InvoiceResult.warnings:type_name -> creto.v1.InvoiceProblem
 	4,  // 6: creto.v1.InvoiceResult.problem:type_name -> creto.v1.InvoiceProblem
-	21, // 7: creto.v1.InvoiceResult.read:type_name -> creto.v1.ReadInfo
+	23, // 7: creto.v1.InvoiceResult.read:type_name -> creto.v1.ReadInfo
 	1,  // 8: creto.v1.DraftInvoicesRequest.options:type_name -> creto.v1.InvoiceOptions
 	3,  // 9: creto.v1.DraftInvoicesResponse.result:type_name -> creto.v1.InvoiceResult
-	22, // 10: creto.v1.DraftInvoicesResponse.progress:type_name -> creto.v1.Progress
+	24, // 10: creto.v1.DraftInvoicesResponse.progress:type_name -> creto.v1.Progress
 	4,  // 11: creto.v1.DraftInvoicesResponse.warning:type_name -> creto.v1.InvoiceProblem
-	21, // 12: creto.v1.DraftInvoicesResponse.read:type_name -> creto.v1.ReadInfo
-	4,  // 13: creto.v1.EvidenceChunk.problem:type_name -> creto.v1.InvoiceProblem
-	22, // 14: creto.v1.EvidenceChunk.progress:type_name -> creto.v1.Progress
-	21, // 15: creto.v1.EvidenceChunk.read:type_name -> creto.v1.ReadInfo
-	21, // 16: creto.v1.GetBookTextResponse.read:type_name -> creto.v1.ReadInfo
-	19, // 17: creto.v1.ListAllowancesResponse.allowances:type_name -> creto.v1.Allowance
-	19, // 18: creto.v1.ListAllowancesResponse.billed:type_name -> creto.v1.Allowance
-	21, // 19: creto.v1.ListAllowancesResponse.read:type_name -> creto.v1.ReadInfo
-	14, // 20: creto.v1.ListAllowancesResponse.invoiced:type_name -> creto.v1.InvoicedPeriod
-	15, // 21: creto.v1.InvoicedPeriod.included:type_name -> creto.v1.IncludedUnits
-	18, // 22: creto.v1.ListCorrectionsResponse.lines:type_name -> creto.v1.InvoiceCorrection
-	4,  // 23: creto.v1.ListCorrectionsResponse.warnings:type_name -> creto.v1.InvoiceProblem
-	21, // 24: creto.v1.ListCorrectionsResponse.read:type_name -> creto.v1.ReadInfo
-	4,  // 25: creto.v1.ListCorrectionsResponse.problem:type_name -> creto.v1.InvoiceProblem
-	0,  // 26: creto.v1.InvoiceService.PreviewInvoice:input_type -> creto.v1.InvoiceRequest
-	0,  // 27: creto.v1.InvoiceService.IssueInvoice:input_type -> creto.v1.InvoiceRequest
-	5,  // 28: creto.v1.InvoiceService.DraftInvoices:input_type -> creto.v1.DraftInvoicesRequest
-	7,  // 29: creto.v1.InvoiceService.GetInvoiceDocument:input_type -> creto.v1.GetInvoiceDocumentRequest
-	8,  // 30: creto.v1.InvoiceService.StreamEvidence:input_type -> creto.v1.StreamEvidenceRequest
-	10, // 31: creto.v1.InvoiceService.GetBookText:input_type -> creto.v1.GetBookTextRequest
-	12, // 32: creto.v1.AllowanceService.ListAllowances:input_type -> creto.v1.ListAllowancesRequest
-	16, // 33: creto.v1.AllowanceService.ListCorrections:input_type -> creto.v1.ListCorrectionsRequest
-	3,  // 34: creto.v1.InvoiceService.PreviewInvoice:output_type -> creto.v1.InvoiceResult
-	3,  // 35: creto.v1.InvoiceService.IssueInvoice:output_type -> creto.v1.InvoiceResult
-	6,  // 36: creto.v1.InvoiceService.DraftInvoices:output_type -> creto.v1.DraftInvoicesResponse
-	3,  // 37: creto.v1.InvoiceService.GetInvoiceDocument:output_type -> creto.v1.InvoiceResult
-	9,  // 38: creto.v1.InvoiceService.StreamEvidence:output_type -> creto.v1.EvidenceChunk
-	11, // 39: creto.v1.InvoiceService.GetBookText:output_type -> creto.v1.GetBookTextResponse
-	13, // 40: creto.v1.AllowanceService.ListAllowances:output_type -> creto.v1.ListAllowancesResponse
-	17, // 41: creto.v1.AllowanceService.ListCorrections:output_type -> creto.v1.ListCorrectionsResponse
-	34, // [34:42] is the sub-list for method output_type
-	26, // [26:34] is the sub-list for method input_type
-	26, // [26:26] is the sub-list for extension type_name
-	26, // [26:26] is the sub-list for extension extendee
-	0,  // [0:26] is the sub-list for field type_name
+	23, // 12: creto.v1.DraftInvoicesResponse.read:type_name -> creto.v1.ReadInfo
+	23, // 13: creto.v1.GetCreditNoteResponse.read:type_name -> creto.v1.ReadInfo
+	4,  // 14: creto.v1.EvidenceChunk.problem:type_name -> creto.v1.InvoiceProblem
+	24, // 15: creto.v1.EvidenceChunk.progress:type_name -> creto.v1.Progress
+	23, // 16: creto.v1.EvidenceChunk.read:type_name -> creto.v1.ReadInfo
+	23, // 17: creto.v1.GetBookTextResponse.read:type_name -> creto.v1.ReadInfo
+	21, // 18: creto.v1.ListAllowancesResponse.allowances:type_name -> creto.v1.Allowance
+	21, // 19: creto.v1.ListAllowancesResponse.billed:type_name -> creto.v1.Allowance
+	23, // 20: creto.v1.ListAllowancesResponse.read:type_name -> creto.v1.ReadInfo
+	16, // 21: creto.v1.ListAllowancesResponse.invoiced:type_name -> creto.v1.InvoicedPeriod
+	17, // 22: creto.v1.InvoicedPeriod.included:type_name -> creto.v1.IncludedUnits
+	20, // 23: creto.v1.ListCorrectionsResponse.lines:type_name -> creto.v1.InvoiceCorrection
+	4,  // 24: creto.v1.ListCorrectionsResponse.warnings:type_name -> creto.v1.InvoiceProblem
+	23, // 25: creto.v1.ListCorrectionsResponse.read:type_name -> creto.v1.ReadInfo
+	4,  // 26: creto.v1.ListCorrectionsResponse.problem:type_name -> creto.v1.InvoiceProblem
+	0,  // 27: creto.v1.InvoiceService.PreviewInvoice:input_type -> creto.v1.InvoiceRequest
+	0,  // 28: creto.v1.InvoiceService.IssueInvoice:input_type -> creto.v1.InvoiceRequest
+	5,  // 29: creto.v1.InvoiceService.DraftInvoices:input_type -> creto.v1.DraftInvoicesRequest
+	7,  // 30: creto.v1.InvoiceService.GetInvoiceDocument:input_type -> creto.v1.GetInvoiceDocumentRequest
+	8,  // 31: creto.v1.InvoiceService.GetCreditNote:input_type -> creto.v1.GetCreditNoteRequest
+	10, // 32: creto.v1.InvoiceService.StreamEvidence:input_type -> creto.v1.StreamEvidenceRequest
+	12, // 33: creto.v1.InvoiceService.GetBookText:input_type -> creto.v1.GetBookTextRequest
+	14, // 34: creto.v1.AllowanceService.ListAllowances:input_type -> creto.v1.ListAllowancesRequest
+	18, // 35: creto.v1.AllowanceService.ListCorrections:input_type -> creto.v1.ListCorrectionsRequest
+	3,  // 36: creto.v1.InvoiceService.PreviewInvoice:output_type -> creto.v1.InvoiceResult
+	3,  // 37: creto.v1.InvoiceService.IssueInvoice:output_type -> creto.v1.InvoiceResult
+	6,  // 38: creto.v1.InvoiceService.DraftInvoices:output_type -> creto.v1.DraftInvoicesResponse
+	3,  // 39: creto.v1.InvoiceService.GetInvoiceDocument:output_type -> creto.v1.InvoiceResult
+	9,  // 40: creto.v1.InvoiceService.GetCreditNote:output_type -> creto.v1.GetCreditNoteResponse
+	11, // 41: creto.v1.InvoiceService.StreamEvidence:output_type -> creto.v1.EvidenceChunk
+	13, // 42: creto.v1.InvoiceService.GetBookText:output_type -> creto.v1.GetBookTextResponse
+	15, // 43: creto.v1.AllowanceService.ListAllowances:output_type -> creto.v1.ListAllowancesResponse
+	19, // 44: creto.v1.AllowanceService.ListCorrections:output_type -> creto.v1.ListCorrectionsResponse
+	36, // [36:45] is the sub-list for method output_type
+	27, // [27:36] is the sub-list for method input_type
+	27, // [27:27] is the sub-list for extension type_name
+	27, // [27:27] is the sub-list for extension extendee
+	0,  // [0:27] is the sub-list for field type_name
 }
 
 func init() { file_creto_v1_invoice_proto_init() }
@@ -1986,14 +2136,14 @@ func file_creto_v1_invoice_proto_init() {
 	file_creto_v1_billing_proto_init()
 	file_creto_v1_common_proto_init()
 	file_creto_v1_invoice_proto_msgTypes[1].OneofWrappers = []any{}
-	file_creto_v1_invoice_proto_msgTypes[16].OneofWrappers = []any{}
+	file_creto_v1_invoice_proto_msgTypes[18].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_creto_v1_invoice_proto_rawDesc), len(file_creto_v1_invoice_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   20,
+			NumMessages:   22,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

@@ -23,6 +23,7 @@ const (
 	InvoiceService_IssueInvoice_FullMethodName       = "/creto.v1.InvoiceService/IssueInvoice"
 	InvoiceService_DraftInvoices_FullMethodName      = "/creto.v1.InvoiceService/DraftInvoices"
 	InvoiceService_GetInvoiceDocument_FullMethodName = "/creto.v1.InvoiceService/GetInvoiceDocument"
+	InvoiceService_GetCreditNote_FullMethodName      = "/creto.v1.InvoiceService/GetCreditNote"
 	InvoiceService_StreamEvidence_FullMethodName     = "/creto.v1.InvoiceService/StreamEvidence"
 	InvoiceService_GetBookText_FullMethodName        = "/creto.v1.InvoiceService/GetBookText"
 )
@@ -44,6 +45,9 @@ type InvoiceServiceClient interface {
 	DraftInvoices(ctx context.Context, in *DraftInvoicesRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[DraftInvoicesResponse], error)
 	// GetInvoiceDocument returns an issued invoice with its lines.
 	GetInvoiceDocument(ctx context.Context, in *GetInvoiceDocumentRequest, opts ...grpc.CallOption) (*InvoiceResult, error)
+	// GetCreditNote returns a credit note with its net amount and taxes. It requires the stored
+	// document of the invoice that the note corrects.
+	GetCreditNote(ctx context.Context, in *GetCreditNoteRequest, opts ...grpc.CallOption) (*GetCreditNoteResponse, error)
 	// StreamEvidence returns the evidence files of invoices, interleaved.
 	StreamEvidence(ctx context.Context, in *StreamEvidenceRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[EvidenceChunk], error)
 	// GetBookText returns the prices of a stored price book.
@@ -107,6 +111,16 @@ func (c *invoiceServiceClient) GetInvoiceDocument(ctx context.Context, in *GetIn
 	return out, nil
 }
 
+func (c *invoiceServiceClient) GetCreditNote(ctx context.Context, in *GetCreditNoteRequest, opts ...grpc.CallOption) (*GetCreditNoteResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(GetCreditNoteResponse)
+	err := c.cc.Invoke(ctx, InvoiceService_GetCreditNote_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *invoiceServiceClient) StreamEvidence(ctx context.Context, in *StreamEvidenceRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[EvidenceChunk], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	stream, err := c.cc.NewStream(ctx, &InvoiceService_ServiceDesc.Streams[1], InvoiceService_StreamEvidence_FullMethodName, cOpts...)
@@ -153,6 +167,9 @@ type InvoiceServiceServer interface {
 	DraftInvoices(*DraftInvoicesRequest, grpc.ServerStreamingServer[DraftInvoicesResponse]) error
 	// GetInvoiceDocument returns an issued invoice with its lines.
 	GetInvoiceDocument(context.Context, *GetInvoiceDocumentRequest) (*InvoiceResult, error)
+	// GetCreditNote returns a credit note with its net amount and taxes. It requires the stored
+	// document of the invoice that the note corrects.
+	GetCreditNote(context.Context, *GetCreditNoteRequest) (*GetCreditNoteResponse, error)
 	// StreamEvidence returns the evidence files of invoices, interleaved.
 	StreamEvidence(*StreamEvidenceRequest, grpc.ServerStreamingServer[EvidenceChunk]) error
 	// GetBookText returns the prices of a stored price book.
@@ -178,6 +195,9 @@ func (UnimplementedInvoiceServiceServer) DraftInvoices(*DraftInvoicesRequest, gr
 }
 func (UnimplementedInvoiceServiceServer) GetInvoiceDocument(context.Context, *GetInvoiceDocumentRequest) (*InvoiceResult, error) {
 	return nil, status.Error(codes.Unimplemented, "method GetInvoiceDocument not implemented")
+}
+func (UnimplementedInvoiceServiceServer) GetCreditNote(context.Context, *GetCreditNoteRequest) (*GetCreditNoteResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method GetCreditNote not implemented")
 }
 func (UnimplementedInvoiceServiceServer) StreamEvidence(*StreamEvidenceRequest, grpc.ServerStreamingServer[EvidenceChunk]) error {
 	return status.Error(codes.Unimplemented, "method StreamEvidence not implemented")
@@ -271,6 +291,24 @@ func _InvoiceService_GetInvoiceDocument_Handler(srv interface{}, ctx context.Con
 	return interceptor(ctx, in, info, handler)
 }
 
+func _InvoiceService_GetCreditNote_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(GetCreditNoteRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(InvoiceServiceServer).GetCreditNote(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: InvoiceService_GetCreditNote_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(InvoiceServiceServer).GetCreditNote(ctx, req.(*GetCreditNoteRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _InvoiceService_StreamEvidence_Handler(srv interface{}, stream grpc.ServerStream) error {
 	m := new(StreamEvidenceRequest)
 	if err := stream.RecvMsg(m); err != nil {
@@ -318,6 +356,10 @@ var InvoiceService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "GetInvoiceDocument",
 			Handler:    _InvoiceService_GetInvoiceDocument_Handler,
+		},
+		{
+			MethodName: "GetCreditNote",
+			Handler:    _InvoiceService_GetCreditNote_Handler,
 		},
 		{
 			MethodName: "GetBookText",

@@ -109,6 +109,8 @@ http:
       body: "*"
     - selector: creto.v1.InvoiceService.GetInvoiceDocument
       get: /v1/tenants/{tenant}/invoices/{number}/document
+    - selector: creto.v1.InvoiceService.GetCreditNote
+      get: /v1/tenants/{tenant}/credit-notes/{number}
     - selector: creto.v1.InvoiceService.GetBookText
       get: /v1/tenants/{tenant}/books/{sha256}/text
 
