@@ -15,6 +15,7 @@ import (
 
 	"github.com/creto-systems/creto/billing/invoice"
 	"github.com/creto-systems/creto/billing/invoicing"
+	"github.com/creto-systems/creto/billing/receivables"
 	"github.com/creto-systems/creto/ledger/ledgertest"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/kind"
@@ -103,4 +104,29 @@ func BenchmarkRun(b *testing.B) {
 	b.ReportMetric(evidence/pass, "evidence-passes")
 	b.ReportMetric((drafts+evidence)/pass, "run-passes")
 	b.ReportMetric(restated/pass*float64(b.N), "restated-passes")
+}
+
+// BenchmarkBalances reads the balances of 1,000 customers with a year of invoices, without the network.
+func BenchmarkBalances(b *testing.B) {
+	w := newWorld(b)
+	w.Now = day(13, 2)
+	for i := range 1000 {
+		who := w.addCustomer(fmt.Sprint("customer ", i))
+		var year []ledgertest.Signed
+		for month := time.January; month <= time.December; month++ {
+			year = append(year, w.Event(w.Authority, kind.InvoiceIssue, kind.InvoiceBody{
+				SHA256: nhi.Digest{1}, Customer: who, From: day(month, 1), To: day(month+1, 1), Book: w.book.Hash(), Currency: "EUR", Total: 100,
+			}))
+		}
+		w.Accepted(w.SubmitBatch(year...)[0])
+	}
+	for b.Loop() {
+		must(0, w.service.withSession(b.Context(), w.Tenant[:], nil, func(s *session) error {
+			records, now, err := receivables.Read(b.Context(), s.client.Direct, w.Tenant[:], nil)
+			if got := receivables.Balances(records, now); len(got) != 1000 || got[999].Total().String() != "12" {
+				b.Errorf("got %d balances from %d invoices, want 1,000 of 12 EUR", len(got), len(records))
+			}
+			return err
+		}))(b)
+	}
 }

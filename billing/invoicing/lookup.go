@@ -94,11 +94,14 @@ func checkUnique(what, name string, candidates []string) error {
 }
 
 // FindInvoice returns the ledger's record of an invoice, given its number or the number of one of
-// its credit notes. Credit notes are not indexed, so finding one scans the credited invoices.
+// its credit notes. If the caller cannot read the note's document, it scans the credited invoices.
 func FindInvoice(ctx context.Context, conn grpc.ClientConnInterface, tenant nhi.ID, number string) (*cretov1.Invoice, error) {
 	record, lookupErr := getInvoice(ctx, conn, tenant, number)
 	if !creto.NotFound(lookupErr) {
 		return record, lookupErr
+	}
+	if note, _, err := FetchCreditNote(ctx, conn, tenant, number, false); err == nil {
+		return getInvoice(ctx, conn, tenant, note.Corrects.Number)
 	}
 	req := &cretov1.ListInvoicesRequest{Tenant: tenant[:], PageSize: 500}
 	for i, err := range paging.Items(ctx, cretov1.NewBillingServiceClient(conn).ListInvoices, req, (*cretov1.ListInvoicesResponse).GetInvoices) {
