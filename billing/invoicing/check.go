@@ -167,6 +167,7 @@ func (c *checked) unverified(inv *invoice.Invoice) (list []string) {
 		note(len(t.Prices) > 0, "when each price book applies to the customer")
 		note(t.Opening != nil, "the levels of recurring meters at the start of the period")
 		note(t.Billed != nil, "the part of the period that was billed before")
+		note(len(t.Discounts) > 0 && !c.confirms(inv, invoice.PartDiscounts), "discounts")
 		note(!c.funds, "wallets and contracts")
 		note(len(t.Shifts) > 0, "by how much restated months change wallets and contracts")
 		note(t.Known != 0, "which records the invoice counts, and which it leaves to the next one (terms.known)")

@@ -101,19 +101,20 @@ func (h *history) compareStored(inv *invoice.Invoice, versions map[uint32]*kind.
 	return true, nil
 }
 
-// unverifiedTerms lists the discounts, tax rates and due date that no record of the customer's terms confirms.
+// confirms reports whether a part of an invoice follows stored terms that a record has confirmed.
+func (c *checked) confirms(inv *invoice.Invoice, part string) bool {
+	return c.stored && !slices.Contains(inv.Departures(), part)
+}
+
+// unverifiedTerms lists the tax rates and the stored terms that no record confirms, and the departures from those.
 func (c *checked) unverifiedTerms(inv *invoice.Invoice) (list []string) {
-	stored, departures := inv.StoredTerms(), inv.Departures()
-	confirmed := func(part string) bool { return c.stored && !slices.Contains(departures, part) }
-	if inv.Terms != nil && len(inv.Terms.Discounts) > 0 && !confirmed(invoice.PartDiscounts) {
-		list = append(list, "discounts")
-	}
+	stored := inv.StoredTerms()
 	for _, tax := range inv.Taxes {
-		if !confirmed(invoice.PartTaxes) || !stored.HasTaxes() || tax.Invoice != "" {
+		if !c.confirms(inv, invoice.PartTaxes) || !stored.HasTaxes() || tax.Invoice != "" {
 			list = append(list, fmt.Sprintf("tax rate %q (%s%%)", tax.Name, tax.Percent))
 		}
 	}
-	for _, part := range departures {
+	for _, part := range inv.Departures() {
 		list = append(list, "why the invoice departs from the customer's stored terms in its "+part)
 	}
 	if stored != nil && !c.stored {

@@ -141,7 +141,7 @@ customer.set on the root account.
 				case !account.Exists:
 					return createWithAccount(ctx, env, w, account.Body(), account.Name, &b, &p, terms)
 				}
-				return setCustomer(ctx, env, w, &b, &p, nil, terms)
+				return setCustomer(ctx, env, w, &b, &p, nil, nil, terms)
 			})
 		},
 	}
@@ -186,7 +186,8 @@ func createWithAccount(ctx context.Context, env *cmdenv.Env, w *signing.Actor, a
 
 func isCommitted(r *creto.Result) bool { return r != nil && r.Index > 0 && r.Err() == nil }
 
-func setCustomer(ctx context.Context, env *cmdenv.Env, w *signing.Actor, b *kind.CustomerBody, p *names.Personal, known []nhi.Digest, terms *kind.TermsBody) error {
+// setCustomer signs and prints a customer. It keeps its old terms if terms is nil.
+func setCustomer(ctx context.Context, env *cmdenv.Env, w *signing.Actor, b *kind.CustomerBody, p *names.Personal, known []nhi.Digest, old, terms *kind.TermsBody) error {
 	var r *creto.Result
 	err := w.Together(func() (err error) {
 		r, err = signCustomer(ctx, w, b, p, known, terms)
@@ -195,7 +196,7 @@ func setCustomer(ctx context.Context, env *cmdenv.Env, w *signing.Actor, b *kind
 	if err != nil {
 		return err
 	}
-	return printCustomer(ctx, env, w, b, p, r, terms)
+	return printCustomer(ctx, env, w, b, p, r, cmp.Or(terms, old))
 }
 
 // signCustomer signs a customer with the external ids that it has and those that are new, and then its
@@ -259,7 +260,8 @@ External IDs remain until you drop them. The account and currency cannot change.
 				if zone != "" {
 					b.Zone = zone
 				}
-				terms, err := flags.next(ctx, env, w, &b, customer.TermsOf(id, r.GetTerms()))
+				oldTerms := customer.TermsOf(id, r.GetTerms())
+				terms, err := flags.next(ctx, env, w, &b, oldTerms)
 				if err != nil {
 					return err
 				}
@@ -301,7 +303,7 @@ External IDs remain until you drop them. The account and currency cannot change.
 						p.ExternalIDs = append(p.ExternalIDs, text)
 					}
 				}
-				return setCustomer(ctx, env, w, &b, &p, known, terms)
+				return setCustomer(ctx, env, w, &b, &p, known, oldTerms, terms)
 			})
 		},
 	}
