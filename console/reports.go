@@ -127,20 +127,20 @@ func (c *Console) invoicePDF(r *request) error {
 	if err != nil {
 		return err
 	}
-	return c.downloadPDF(r, number, func(renderer *pdf.Renderer, w io.Writer) ([]pdf.Warning, error) { return renderer.Render(w, document) })
+	return downloadPDF(c, r, number, func(renderer *pdf.Renderer, w io.Writer) ([]pdf.Warning, error) { return renderer.Render(w, document) })
 }
 
-func (c *Console) creditNotePDF(r *request) error {
+func creditNotePDF(c *Console, r *request) error {
 	note, _, err := invoicing.FetchCreditNote(r.Context(), c.cfg.Conn, r.Tenant, r.PathValue("number"), false)
 	if err != nil {
 		return err
 	}
-	return c.downloadPDF(r, note.Number, func(renderer *pdf.Renderer, w io.Writer) ([]pdf.Warning, error) {
+	return downloadPDF(c, r, note.Number, func(renderer *pdf.Renderer, w io.Writer) ([]pdf.Warning, error) {
 		return renderer.RenderCreditNote(w, note)
 	})
 }
 
-func (c *Console) downloadPDF(r *request, number string, render func(*pdf.Renderer, io.Writer) ([]pdf.Warning, error)) error {
+func downloadPDF(c *Console, r *request, number string, render func(*pdf.Renderer, io.Writer) ([]pdf.Warning, error)) error {
 	renderer, err := invoiceRenderer()
 	if err != nil {
 		return err

@@ -92,7 +92,7 @@ func (c *Console) privateRoutes() {
 	c.private("GET /invoices", readInvoices, c.invoicesPage)
 	c.private("GET /invoices/{number}", readInvoices, c.invoicePage)
 	c.private("GET /invoices/{number}/pdf", readInvoices, c.invoicePDF)
-	c.private("GET /credit-notes/{number}/pdf", readInvoices, c.creditNotePDF)
+	c.private("GET /credit-notes/{number}/pdf", readInvoices, func(r *request) error { return creditNotePDF(c, r) })
 
 	c.private("GET /budgets", readBudgets, budgets.showBudgets)
 	c.private("GET /budgets/{id}/edit", readBudgets, budgets.showBudgetForm)

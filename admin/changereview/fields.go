@@ -150,6 +150,8 @@ func (w *walker) walkStruct(name string, v reflect.Value, u unit) {
 			if !value.IsZero() || f.Name == "Limit" || f.Name == "Amount" { // a limit of 0 forbids everything
 				w.add(label, measured)
 			}
+		case f.Name == "DaysToPay" && !value.IsNil(): // 0 means at once
+			w.add(label, fmt.Sprint(value.Elem()))
 		case f.Name == "Quantities" && value.Type() == reflect.TypeFor[map[string]uint64]():
 			quantities := value.Interface().(map[string]uint64)
 			for _, meter := range slices.Sorted(maps.Keys(quantities)) {

@@ -262,3 +262,16 @@ func TestWhoSetsTerms(t *testing.T) {
 		t.Error("level 8 accepts terms")
 	}
 }
+
+// ResolveTerms parses the numbers of accepted terms without a check.
+func TestTermsAcceptOnlyPlainNumbers(t *testing.T) {
+	for text, valid := range map[string]bool{
+		"19": true, "0.5": true, "9.975": true, "100": true,
+		"": false, "0": false, "0.0": false, "100.5": false, "101": false, "-1": false, "07": false, "1.": false, ".5": false, "1e1": false, "1.2.3": false, "0.0000001": false,
+	} {
+		terms := kind.TermsBody{Customer: nhi.ID{1}, Version: 1, Discounts: []kind.Discount{percentOff("a", text, 0, 0)}}
+		if err := terms.Check(); (err == nil) != valid {
+			t.Errorf("%q: got %v, want valid: %t", text, err, valid)
+		}
+	}
+}

@@ -3,9 +3,7 @@ package invoicerun
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"strings"
 
@@ -13,6 +11,7 @@ import (
 
 	"github.com/creto-systems/creto/billing/invoice"
 	"github.com/creto-systems/creto/billing/invoicing"
+	"github.com/creto-systems/creto/internal/textfile"
 	"github.com/creto-systems/creto/nhi"
 )
 
@@ -28,7 +27,11 @@ func (r *run) downloadCreditNote(ctx context.Context, number string) (*Outcome, 
 	}
 	o.Name, _, _ = strings.Cut(note.Buyer, "\n")
 	o.File = r.base(o) + ".json"
-	if existing, err := os.ReadFile(o.File); !errors.Is(err, fs.ErrNotExist) {
+	if _, err := os.Stat(o.File); err == nil {
+		existing, err := textfile.Read(o.File, invoicing.MaxSize)
+		if err != nil {
+			return nil, err
+		}
 		if other, err := invoicing.ParseCreditNote(existing); err != nil || invoice.DiffCreditNotes(other, note) != "" {
 			return nil, fmt.Errorf("%s exists and is not this credit note: move it away, or use another directory", o.File)
 		}

@@ -1,7 +1,6 @@
 package kind
 
 import (
-	"regexp"
 	"strings"
 
 	"github.com/creto-systems/creto/nhi"
@@ -55,11 +54,25 @@ func DecodeTermsBody(body []byte) (*TermsBody, error) {
 	return &b, decode(body, &b, b.Check, "terms")
 }
 
-var (
-	percentPattern = regexp.MustCompile(`^(100|[1-9]?[0-9](\.[0-9]{1,6})?)$`)
-	amountPattern  = regexp.MustCompile(`^(0|[1-9][0-9]{0,14})(\.[0-9]{1,6})?$`)
-	datePattern    = regexp.MustCompile(`^[0-9]{4}-[0-9]{2}-[0-9]{2}$`)
-)
+// isDigits reports whether a text has from least to most digits, and nothing else.
+func isDigits(s string, least, most int) bool {
+	return least <= len(s) && len(s) <= most && strings.Trim(s, "0123456789") == ""
+}
+
+// isDecimal reports whether a text is a number without a sign or leading zeros, with at most some
+// digits before the point and 6 after it.
+func isDecimal(s string, digits int) bool {
+	whole, fraction, hasPoint := strings.Cut(s, ".")
+	return isDigits(whole, 1, digits) && (whole == "0" || whole[0] != '0') && (!hasPoint || isDigits(fraction, 1, 6))
+}
+
+func isPercentage(s string) bool { return s == "100" || isDecimal(s, 2) }
+
+// isDate reports whether a text has the form 2027-01-31.
+func isDate(s string) bool {
+	parts := strings.Split(s, "-")
+	return len(parts) == 3 && isDigits(parts[0], 4, 4) && isDigits(parts[1], 2, 2) && isDigits(parts[2], 2, 2)
+}
 
 // Check refuses what is out of bounds.
 func (b *TermsBody) Check() error {
@@ -86,7 +99,7 @@ func (b *TermsBody) Check() error {
 		if t.Name == "" || !text(t.Name, maxTermName) {
 			return invalid("tax name", "is not one line of 1 to 128 bytes")
 		}
-		if !percentPattern.MatchString(t.Percent) {
+		if !isPercentage(t.Percent) {
 			return invalid("tax rate", "is not a percentage from 0 to 100 with at most 6 decimal places")
 		}
 	}
@@ -94,7 +107,7 @@ func (b *TermsBody) Check() error {
 }
 
 func (d *Discount) check() error {
-	isPercent, isAmount := d.Amount == "" && percentPattern.MatchString(d.Percent), d.Percent == "" && amountPattern.MatchString(d.Amount)
+	isPercent, isAmount := d.Amount == "" && isPercentage(d.Percent), d.Percent == "" && isDecimal(d.Amount, 15)
 	switch {
 	case d.Name == "" || !text(d.Name, maxTermName):
 		return invalid("discount name", "is not one line of 1 to 128 bytes")
@@ -108,7 +121,7 @@ func (d *Discount) check() error {
 
 // checkDue refuses an invoice's due date and days to pay unless at most one is set, and that is valid.
 func (b *InvoiceBody) checkDue() error {
-	if b.Due != "" && (b.DaysToPay != nil || !datePattern.MatchString(b.Due)) {
+	if b.Due != "" && (b.DaysToPay != nil || !isDate(b.Due)) {
 		return invalid("due date", "is not of the form 2027-01-31, or is set together with days to pay")
 	}
 	if b.DaysToPay != nil && *b.DaysToPay > MaxDaysToPay {
