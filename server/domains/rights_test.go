@@ -490,8 +490,8 @@ func TestStartersLetOnlyAdminsPublish(t *testing.T) {
 // A registrar must not be able to delegate what the ledger treats as administrative.
 func TestRegistrarsKnowEveryAdministrativeKind(t *testing.T) {
 	for _, k := range New().Kinds() {
-		// The handler of a team's record accepts no delegation.
-		if k.Right.Admin && !registry.Administrative(k.Name) && k.Name != approval.SetTeam {
+		// The handlers of a team's record and of a customer's terms accept no delegation.
+		if k.Right.Admin && !registry.Administrative(k.Name) && k.Name != approval.SetTeam && k.Name != "customer.terms" {
 			t.Errorf("registry.Administrative(%q) is false", k.Name)
 		}
 	}
