@@ -22,6 +22,9 @@ type Right struct {
 	// Permit means that a policy permit that names the kind allows it, in place of a delegation.
 	// See [NamedPermit].
 	Permit bool
+	// TokenAction allows the kind for a token that names this action, from level.SignUps. The
+	// handler must then limit what such a token changes.
+	TokenAction string
 }
 
 // WorkRight is the Right of a kind that spends, reserves, asks for an approval or sends a message.
@@ -70,6 +73,9 @@ func checkRight(v View, r *Right, ev *Event) *RoleRefusal {
 		return nil
 	}
 	if !r.Admin && (ev.Chain != nil || ev.Gateway != nil && !ev.Confirmed) {
+		return nil
+	}
+	if r.TokenAction != "" && v.Active() >= level.SignUps && ev.Token != nil && slices.Contains(ev.Token.Actions, r.TokenAction) {
 		return nil
 	}
 	held := RolesOf(v, ev.Signer)

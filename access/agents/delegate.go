@@ -51,6 +51,16 @@ func WithOptionalActions(actions []string, scopes []registry.Scope) []string {
 	return actions
 }
 
+// actionsUnder returns the actions of an agent's token under a delegation. ActionSignUp is not among
+// the optionalActions, because Apply uses those for sub-agents.
+func actionsUnder(p *Profile, scopes []registry.Scope) []string {
+	actions := slices.DeleteFunc(slices.Clone(tokenActions(p)), func(action string) bool { return action == subaccount.ActionSignUp })
+	if slices.ContainsFunc(scopes, func(s registry.Scope) bool { return slices.Contains(s.Actions, subaccount.ActionSignUp) }) {
+		actions = append(actions, subaccount.ActionSignUp)
+	}
+	return WithOptionalActions(actions, scopes)
+}
+
 // approvalActions are the events with which an agent requests and uses approvals.
 var approvalActions = []string{oversight.Cancel, oversight.Claim, oversight.Comment, oversight.Report, oversight.Request}
 
@@ -360,7 +370,7 @@ func (m *Manager) createToken(ctx context.Context, to change.Submitter, p *Profi
 	}
 	if err := change.Submit(ctx, to, registry.KindTokenCreate, nhi.ID{}, &registry.TokenCreateBody{
 		Token: sha256.Sum256([]byte(token)), Agent: p.ID, Link: id, Account: p.Account,
-		Actions: WithOptionalActions(tokenActions(p), link.Scopes), Expires: time.UnixMilli(link.Expires).UnixNano(),
+		Actions: actionsUnder(p, link.Scopes), Expires: time.UnixMilli(link.Expires).UnixNano(),
 	}); err != nil {
 		return "", fmt.Errorf("create token: %w", err)
 	}

@@ -129,7 +129,7 @@ func (m *Manager) assign(ctx context.Context, to change.Submitter, from *issuer,
 	}
 	token, err := m.createToken(ctx, to, p, id, link)
 	return &Issued{
-		Agent: p.ID, Token: token, Link: link, LinkID: id, Account: p.Account, Actions: WithOptionalActions(tokenActions(p), link.Scopes),
+		Agent: p.ID, Token: token, Link: link, LinkID: id, Account: p.Account, Actions: actionsUnder(p, link.Scopes),
 	}, err
 }
 

@@ -28,6 +28,8 @@ type Personal struct {
 	Address     string   `json:"address,omitempty"`
 	TaxID       string   `json:"tax_id,omitempty"`
 	ExternalIDs []string `json:"external_ids,omitempty"`
+	// Details are the fields that an application has set through the sign-up API, by their names there.
+	Details map[string]string `json:"details,omitempty"`
 	// SignInEmail is the identity provider's claim at a person's first sign-in. The person may have
 	// chosen it, so it can receive mail, but must never identify anybody.
 	SignInEmail string `json:"sign_in_email,omitempty"`
@@ -46,6 +48,7 @@ func (p *Personal) Addendum() []creto.EventOption {
 
 // Complete takes over from have what p leaves out, and returns the names of the fields in which it says something else.
 func (p *Personal) Complete(have Personal) (differ []string) {
+	p.Details = have.Details
 	for _, f := range []struct {
 		name string
 		want *string

@@ -105,7 +105,10 @@ func (handler) Decide(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger.D
 	switch b := decoded.(type) {
 	case *BindBody:
 		byPerson := v.Active() >= level.Causes && ev.Signer.Type == registry.Human
-		binding := &Binding{Body: *b, Index: v.NextIndex(), By: ev.Signer.ID, Rank: rank, ByPerson: byPerson}
+		binding := &Binding{Body: *b, Index: v.NextIndex(), By: ev.Signer.ID, Rank: rank, ByPerson: byPerson, SignsUp: b.GrantsSignUp(v)}
+		if binding.SignsUp && rank < registry.RankTenantAdmin {
+			return refusedSignUp.decision()
+		}
 		if v.Active() >= level.WorkloadEdits && !b.Account.IsZero() && ev.Account == b.Account {
 			return requireStarter(v, ev, b.Name, rebind(v, binding, at))
 		}

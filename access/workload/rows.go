@@ -37,6 +37,7 @@ type Binding struct {
 	Rank  registry.Rank `cbor:"4,keyasint"` // with which they signed
 
 	ByPerson bool `cbor:"5,keyasint,omitzero"` // By is a human; from level.Causes
+	SignsUp  bool `cbor:"6,keyasint,omitzero"` // see BindBody.GrantsSignUp
 }
 
 // claimSet is a set of claim names and the number of an issuer's bindings that use it.

@@ -17,8 +17,10 @@ import (
 	"github.com/creto-systems/creto/evidence/timeline/kinds"
 	"github.com/creto-systems/creto/ledger"
 	meterkind "github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/meter/subaccount"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
+	"github.com/creto-systems/creto/oversight/control"
 	oversight "github.com/creto-systems/creto/oversight/kind"
 )
 
@@ -73,7 +75,8 @@ func (d *describer) sentence(it *item) string {
 			return it.action + " " + d.name(b.ID) + ": " + quoted(reason)
 		}
 	case *workload.BindBody:
-		return it.action + " " + quoted(b.Name) + " to the agent " + d.name(b.Agent) + ", for jobs with " + claimsText(b.Selector)
+		text := it.action + " " + quoted(b.Name) + " to the agent " + d.name(b.Agent) + ", for jobs with " + claimsText(b.Selector)
+		return text + either(slices.Contains(b.Actions, subaccount.ActionSignUp), ". It "+control.SignUpText, "")
 	case *ledger.RetentionBody:
 		var periods []string
 		for _, c := range b.Classes {

@@ -69,6 +69,7 @@ var rules = []rule{
 		return s.has[b.Customer] || aboutSubscription(s, b.ID)
 	}), accounts},
 	{[]string{meter.CustomerAssign}, customers, withBody(func(s *subject, _ event, b *meter.AssignBody) bool { return aboutSubscription(s, b.Subscription) }), accounts},
+	{[]string{meter.FundOpen}, customers, field(func(b *meter.FundBody) nhi.ID { return b.Customer }), accounts},
 	{[]string{meter.InvoiceIssue}, "Stored invoices", field(func(b *meter.InvoiceBody) nhi.ID { return b.Customer }), accounts},
 	{[]string{meter.ExternalUsage}, usage, withBody(aboutExternalUsage), accounts},
 	{[]string{meter.Usage, meter.ImportUsage, meter.Reserve, meter.Settle, meter.Close, meter.WriteOff}, usage, aboutUsage, 0},
@@ -109,7 +110,7 @@ var rules = []rule{
 		"checkpoint.mail",
 		"control.statement", "control.statement.v2",
 		"delegation.assign", "delegation.guard", "delegation.register", "delegation.revoke",
-		"expiry.digest", "fund.close", "fund.open", "fund.topup",
+		"expiry.digest", "fund.close", "fund.topup",
 		"identity.confirm", "identity.erase", "identity.join", "identity.resume", "identity.revoke", "identity.rotate", "identity.suspend",
 		"inference.reconcile", "inference.reprice",
 		"invoice.collect", "invoice.credit", "invoice.dispute", "invoice.pay", "invoice.void",

@@ -251,6 +251,7 @@ External IDs remain until you drop them. The account and currency cannot change.
 				keep("email", &p.Email, was.Email)
 				keep("address", &p.Address, was.Address)
 				keep("tax-id", &p.TaxID, was.TaxID)
+				p.Details = was.Details
 				gone := invoicing.ExternalDigests(tenant, drop)
 				var known []nhi.Digest
 				for _, e := range old.GetExternalIds() {
@@ -465,7 +466,7 @@ Each customer's next invoice bills or refunds the usage of months that are alrea
 			if err != nil || copy(b.External[:], raw) != len(b.External) || len(raw) != len(b.External) {
 				return exit.UsageError(fmt.Errorf("%q is not the digest of an external ID", args[0]), "`creto customer unassigned` lists the digests")
 			}
-			if b.Subscription, err = cmdenv.ParseID("subscription", args[1]); err != nil {
+			if b.Subscription, err = resolveSubscription(c.Context(), env, args[1]); err != nil {
 				return err
 			}
 			if instead != "" {

@@ -309,7 +309,7 @@ func (v subscribed) QuietID() string { return v.ID }
 func NewSubscriptionCmd(env *cmdenv.Env) *cobra.Command {
 	return cmdenv.Group("subscription", "Manage subscriptions",
 		`A subscription puts a customer on a plan and is tied to one account. Usage is recorded whether the
-subscription is active, paused or canceled.`,
+subscription is active, paused or canceled. Commands take a subscription's ID or its external ID.`,
 		newSubscriptionCreateCmd(env), newSubscriptionChangeCmd(env), newSubscriptionListCmd(env),
 		newStandingCmd(env, "pause", "Pause a subscription's fees", kind.SubscriptionPause),
 		newStandingCmd(env, "resume", "Resume fees and discard any scheduled change", kind.SubscriptionResume),
@@ -418,7 +418,7 @@ func newSubscriptionChangeCmd(env *cmdenv.Env) *cobra.Command {
 		RunE: func(c *cobra.Command, args []string) error {
 			b := kind.SubscriptionBody{Plan: args[1]}
 			var err error
-			if b.ID, err = cmdenv.ParseID("subscription", args[0]); err != nil {
+			if b.ID, err = resolveSubscription(c.Context(), env, args[0]); err != nil {
 				return err
 			}
 			if b.Change, err = parseChange(when); err != nil {
@@ -436,7 +436,7 @@ func newStandingCmd(env *cmdenv.Env, verb, short, event string) *cobra.Command {
 	c := &cobra.Command{
 		Use: verb + " SUBSCRIPTION", Short: short, Example: "  creto subscription " + verb + " SUBSCRIPTION", Args: cmdenv.ExactArgs("SUBSCRIPTION"),
 		RunE: func(c *cobra.Command, args []string) error {
-			id, err := cmdenv.ParseID("subscription", args[0])
+			id, err := resolveSubscription(c.Context(), env, args[0])
 			if err != nil {
 				return err
 			}

@@ -16,6 +16,8 @@ var storedHints = strings.NewReplacer(
 	"ask the link's issuer for a link with a larger budget", "the issuer can create a delegation with a larger budget",
 	"whoever stands in the requester's delegation chain cannot decide", "a person in the requester's delegation chain cannot decide, under any of their identities",
 	"a group may be empty or an approver out of office", "the agent's owner cannot approve, so a group may have nobody else, or an approver may be out of office",
+	"give this one an account of its own below the customer's",
+	"create an account below the customer's with `creto account create`, and name it with --at",
 	"without an approver who is suspended or revoked since, the quorum is not there",
 	"an approval no longer counts: its approver is suspended or revoked, has lost the right, or must sign in again",
 )

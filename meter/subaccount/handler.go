@@ -24,6 +24,11 @@ const (
 	// AccountType is the type of such an account.
 	AccountType = "customer"
 
+	// ActionSignUp lets a workload create and change the billing customers below its account.
+	ActionSignUp = "subaccount.signup"
+	// SubscriptionType is the type of an account that such a workload creates below a customer's.
+	SubscriptionType = "subscription"
+
 	// CapName names the cap, in the scope with ActionCreate, on the number of accounts.
 	CapName = "subaccounts"
 	// DefaultLimit applies to a scope without that cap.
@@ -59,7 +64,7 @@ func (handler) Decide(v ledger.View, ev *ledger.Event, _ ledger.Stamp) ledger.De
 	if err != nil {
 		return meter.RefuseBody(err)
 	}
-	if ev.Token == nil || ev.Chain == nil || !ev.Token.HasSubaccounts() || b.Parent != ev.Token.Account || b.Type != AccountType {
+	if ev.Token == nil || ev.Chain == nil || !ev.Token.HasSubaccounts() || !mayPlace(v, ev.Token, b) {
 		return meter.Refuse(verify.OutcomeUnauthorized, "only a token with "+registry.ActionSubaccounts+" creates a customer's account, directly below its own")
 	}
 	writes, refused := meter.CreateAccount(v, b)
@@ -69,10 +74,19 @@ func (handler) Decide(v ledger.View, ev *ledger.Event, _ ledger.Stamp) ledger.De
 	if why := checkCreation(v, ev.Token, ev.Chain); why != "" {
 		return meter.Refuse(verify.OutcomeLimit, why)
 	}
-	count := ledger.Write{Table: tableCounts, Key: b.Parent[:], Value: binary.BigEndian.AppendUint64(nil, created(v, b.Parent)+1)}
+	own := ev.Token.Account
+	count := ledger.Write{Table: tableCounts, Key: own[:], Value: binary.BigEndian.AppendUint64(nil, created(v, own)+1)}
 	// Policies see an account's ancestors, so an earlier verdict is not one about this account. Sidecars
 	// also cache an unknown account's ancestors until the epoch changes. The edge decides other events again.
 	return ledger.Decision{Writes: append(writes, count), Bump: ledger.BumpEntities}
+}
+
+// mayPlace reports whether a token can give a new account its parent and type.
+func mayPlace(v ledger.View, token *registry.Token, b *kind.AccountBody) bool {
+	if b.Type == SubscriptionType && v.Active() >= level.SignUps && slices.Contains(token.Actions, ActionSignUp) {
+		return meter.Tree{View: v}.IsDescendant(b.Parent, token.Account)
+	}
+	return b.Parent == token.Account && b.Type == AccountType
 }
 
 // checkCreation returns why a token cannot create another account, or "". The log stores the text.

@@ -93,3 +93,12 @@ func Resolve(v ledger.View, token *registry.Token, customerID string) (nhi.ID, *
 	}
 	return account, &Error{Text: fmt.Sprintf("customer %q has no account yet; its first usage creates one", customerID), Creatable: true}
 }
+
+// ResolveSubscription returns the account of the subscription with an external ID, if that is below the token's.
+func ResolveSubscription(v ledger.View, token *registry.Token, externalID string) (nhi.ID, *Error) {
+	payer, ok := customer.Resolve(v, kind.External(v.Tenant().ID, kind.ExternalSubscription, externalID), versions.Latest)
+	if !ok || !(meter.Tree{View: v}).IsDescendant(payer.Account, token.Account) {
+		return nhi.ID{}, refuse("none of the workload's customers has the subscription %.80q; create it first", externalID)
+	}
+	return payer.Account, nil
+}

@@ -110,6 +110,9 @@ func (s *Service) Record(ctx context.Context, req *cretov1.RecordRequest) (*cret
 // withCustomerAccount returns usage that names its customer's account instead of the customer's ID.
 // It leaves the usage of other tokens as it is.
 func (s *Service) withCustomerAccount(ctx context.Context, tenant nhi.ID, token *registry.Token, u *cretov1.Usage) (*cretov1.Usage, error) {
+	if token.HasSubaccounts() && u.GetExternalSubscription() != "" && len(u.GetAccount()) == 0 && token.Account != tenant {
+		return s.withSubscriptionAccount(ctx, tenant, token, u)
+	}
 	if !token.HasSubaccounts() || u.GetExternalCustomer() == "" || len(u.GetAccount()) > 0 {
 		return u, nil
 	}

@@ -70,7 +70,7 @@ func List(v ledger.View, m Moment) ([]*control.Access, error) {
 	if err != nil {
 		return nil, err
 	}
-	list := slices.Concat(l.authority(), l.roleHolders(membersOf(claimed)), approvers, l.readTokens(), keys, l.grants())
+	list := slices.Concat(l.authority(), l.roleHolders(membersOf(claimed)), l.signUps(), approvers, l.readTokens(), keys, l.grants())
 	slices.SortFunc(list, func(a, b *control.Access) int {
 		return cmp.Or(cmp.Compare(slices.Index(types, a.Type), slices.Index(types, b.Type)),
 			cmp.Compare(a.Event, b.Event), bytes.Compare(a.Holder[:], b.Holder[:]), bytes.Compare(a.Team[:], b.Team[:]),

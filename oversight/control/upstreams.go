@@ -33,6 +33,8 @@ func specificPhrase(kindName string, f *Facts) string {
 	switch {
 	case kindName == "channel.set" && f.State != "":
 		return "set the channel NAME to send mail through STATE"
+	case kindName == "workload.bind" && f.State == SignsUp:
+		return phrases[kindName] + ", which " + SignUpText
 	case kindName == "change.accept" && f.State == FirstOfTwo:
 		return phrases[kindName] + ", as the first of two admins"
 	case kindName == kindUpstreamRecord && !f.Subject.IsZero():

@@ -55,7 +55,8 @@ func isExempt(v ledger.View, ev *ledger.Event) bool {
 	case registry.KindTokenCreate:
 		return isEnforcedLink(v, bodyOf[registry.TokenCreateBody](ev).Link)
 	case workload.KindBind:
-		return isAlwaysEnforced(v, bodyOf[workload.BindBody](ev).Agent)
+		b := bodyOf[workload.BindBody](ev)
+		return !b.GrantsSignUp(v) && isAlwaysEnforced(v, b.Agent)
 
 	case kind.Stop:
 		b := bodyOf[kind.StopBody](ev)

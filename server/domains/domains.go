@@ -17,6 +17,7 @@ import (
 	"github.com/creto-systems/creto/billing/cost"
 	"github.com/creto-systems/creto/billing/lost"
 	"github.com/creto-systems/creto/billing/priced"
+	"github.com/creto-systems/creto/billing/signup"
 	"github.com/creto-systems/creto/billing/stripe"
 	"github.com/creto-systems/creto/gateway/calls"
 	"github.com/creto-systems/creto/ledger"
@@ -114,7 +115,7 @@ func (d *Domains) Kinds() []ledger.Kind {
 	controlRecord := notify.AnnounceWaiting(notify.AnnounceChanges(counter.Kinds()))
 	changeRequests := withTwoAdmins(request.Kinds(notify.AnnounceRequest))
 	return slices.Concat(
-		d.Outbox.Wrap(withRuns(withTopics(products))),
+		d.Outbox.Wrap(withRuns(withTopics(signup.Allow(products)))),
 		d.Outbox.Wrap(expiry.EventKinds()),
 		d.Outbox.Wrap(notify.CheckpointKinds()),
 		d.Outbox.Kinds(),

@@ -47,6 +47,8 @@ type Config struct {
 	AuthenticateAgent func(ctx context.Context, text string) (*registry.Token, error)
 	// Resolver knows what callers of the drop-in paths and of /v1/events call things. Default: Plain.
 	Resolver Resolver
+	// SignUp serves Lago's routes for customers, subscriptions and wallets. Optional.
+	SignUp SignUp
 }
 
 type handler struct {
@@ -116,6 +118,7 @@ func New(ctx context.Context, cfg Config) (http.Handler, error) {
 		(&lagoError{Status: http.StatusNotFound, Title: "Not Found"}).write(w) // what its clients can read
 	})
 	h.routeReads()
+	h.routeSignUp()
 	return h, nil
 }
 

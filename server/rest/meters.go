@@ -233,6 +233,17 @@ type lagoPage struct {
 	TotalCount int  `json:"total_count"`
 }
 
+func lagoPageOf(page, size, total int) lagoPage {
+	meta := lagoPage{Current: page, TotalPages: (total + size - 1) / size, TotalCount: total}
+	if page < meta.TotalPages {
+		meta.Next = new(page + 1)
+	}
+	if page > 1 {
+		meta.Previous = new(page - 1)
+	}
+	return meta
+}
+
 func (h *handler) lagoMetrics(by *reader, _ *http.Request, q query) (any, error) {
 	page, size, err := q.page("per_page")
 	if err != nil {
@@ -242,15 +253,8 @@ func (h *handler) lagoMetrics(by *reader, _ *http.Request, q query) (any, error)
 	if err != nil {
 		return nil, err
 	}
-	meta := lagoPage{Current: page, TotalPages: (len(meters) + size - 1) / size, TotalCount: len(meters)}
-	if page < meta.TotalPages {
-		meta.Next = new(page + 1)
-	}
-	if page > 1 {
-		meta.Previous = new(page - 1)
-	}
 	metrics, err := meterPage(h, by, meters, page, size, lagoMetricOf)
-	return map[string]any{"billable_metrics": metrics, "meta": meta}, err
+	return map[string]any{"billable_metrics": metrics, "meta": lagoPageOf(page, size, len(meters))}, err
 }
 
 func (h *handler) lagoMetric(by *reader, r *http.Request, _ query) (any, error) {

@@ -25,8 +25,17 @@ type Limits struct {
 
 // Customers lets a workload charge and read the accounts below its own.
 type Customers struct {
-	Create uint64 `yaml:"create"` // how many accounts it can create for unknown IDs
+	Create uint64 `yaml:"create"`  // how many accounts it can create for unknown IDs
+	SignUp bool   `yaml:"sign_up"` // it can make them billing customers, with subscriptions and wallets
 	Limits `yaml:",inline"`
+}
+
+// AccountLimit returns how many accounts the workload can create.
+func (c *Customers) AccountLimit() uint64 {
+	if c.SignUp && c.Create == 0 {
+		return subaccount.DefaultLimit
+	}
+	return c.Create
 }
 
 // Delegation returns a workload's rights, without an owner or a lifetime. The first scope has all
@@ -41,10 +50,13 @@ func (f *File) Delegation(team *Team, w *Workload, teamMCP bool) agents.Delegati
 	}
 	if w.Customers != nil {
 		actions = append(actions, registry.ActionSubaccounts)
+		if w.Customers.SignUp {
+			actions = append(actions, subaccount.ActionSignUp)
+		}
 	}
 	scopes := []registry.Scope{{Actions: slices.Compact(slices.Sorted(slices.Values(actions)))}}
-	if w.Customers != nil && w.Customers.Create > 0 {
-		scopes = append(scopes, registry.Scope{Actions: []string{subaccount.ActionCreate}, Caps: map[string]uint64{subaccount.CapName: w.Customers.Create}})
+	if w.Customers != nil && w.Customers.AccountLimit() > 0 {
+		scopes = append(scopes, registry.Scope{Actions: []string{subaccount.ActionCreate}, Caps: map[string]uint64{subaccount.CapName: w.Customers.AccountLimit()}})
 	}
 	return agents.Delegation{Scopes: scopes, Supervised: new(team.Supervision != SupervisionOff)}
 }

@@ -14,9 +14,11 @@ import (
 	"github.com/creto-systems/creto/access/workload"
 	"github.com/creto-systems/creto/admin/team"
 	"github.com/creto-systems/creto/ledger/adminkinds"
+	"github.com/creto-systems/creto/ledger/level"
 	"github.com/creto-systems/creto/meter/subaccount"
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
+	"github.com/creto-systems/creto/oversight/control"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	"github.com/creto-systems/creto/setup/spec"
 )
@@ -131,6 +133,9 @@ type workloadPlan struct {
 // planWorkload edits a workload that has changed. It replaces an agent that setup did not create,
 // and the successor keeps its account.
 func (t *workloadPlanner) planWorkload(ctx context.Context, key string, team spec.Team, w spec.Workload) (*workloadPlan, error) {
+	if w.Customers != nil && w.Customers.SignUp && t.info.GetActiveLevel() < level.SignUps {
+		return nil, t.File.ErrorAt(key+".customers.sign_up", "this needs feature level %d; finalize the upgrade before you add the key", level.SignUps)
+	}
 	item, binding, err := t.planWorkloadRemoval(ctx, key, w.Name)
 	if err != nil {
 		return nil, err
@@ -196,6 +201,9 @@ func describeRights(d agents.Delegation) string {
 	}
 	if len(d.Scopes) > 1 {
 		text += fmt.Sprintf(", which can create %d customers' accounts", d.Scopes[1].Caps[subaccount.CapName])
+	}
+	if slices.Contains(d.Scopes[0].Actions, subaccount.ActionSignUp) {
+		text += ", and " + control.SignUpText
 	}
 	return text
 }

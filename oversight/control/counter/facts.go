@@ -194,6 +194,9 @@ func changeFacts(v ledger.View, leaf *verify.Leaf, payload []byte) *control.Fact
 	case workload.KindBind:
 		b := bodyOf[workload.BindBody](payload)
 		f.Subject, f.Name = b.Agent, b.Name
+		if b.GrantsSignUp(v) {
+			f.State = control.SignsUp
+		}
 	case upstream.KindSet:
 		e := bodyOf[upstream.Entry](payload)
 		f.Name, f.State = upstream.Label(e.Type, e.Name), e.Describe()
