@@ -51,6 +51,7 @@ func (s *state) planSubscription(r SubscribeRequest) (*step, error) {
 		details.Details = map[string]string{nameDetail(r.ExternalID): r.Name}
 	}
 	owner := s.findCustomer(r.ExternalCustomerID)
+	changesCustomer := owner == nil || r.Name != ""
 	if owner == nil {
 		var err error
 		if owner, err = s.newCustomer(details); err != nil {
@@ -70,8 +71,8 @@ func (s *state) planSubscription(r SubscribeRequest) (*step, error) {
 	default:
 		next, err = s.planChange(sub, plan)
 	}
-	if err != nil {
-		return nil, err
+	if err != nil || !changesCustomer {
+		return next, err
 	}
 	return s.withCustomerFirst(details, next)
 }

@@ -371,6 +371,146 @@ paths:
                 properties: {billable_metric: {$ref: "#/components/schemas/LagoMetric"}}
         default: *lagoError
 
+  /lago/api/v1/customers:
+    post:
+      operationId: Lago_SetCustomer
+      tags: [Lago]
+      summary: Creates or changes one of the workload's customers.
+      requestBody: {required: true, content: {application/json: {schema: {type: object, required: [customer], properties: {customer: &lagoObject {type: object, description: "As in Lago's API."}}}}}}
+      responses:
+        "200": {description: The result., content: {application/json: {schema: {type: object, required: [customer], properties: {customer: *lagoObject}}}}}
+        default: *lagoError
+    get:
+      operationId: Lago_ListCustomers
+      tags: [Lago]
+      summary: Lists the workload's customers.
+      parameters: [*page, {name: per_page, in: query, schema: *pageSize}]
+      responses:
+        "200": {description: The result., content: {application/json: {schema: {type: object, required: [customers], properties: {customers: {type: array, items: *lagoObject}}}}}}
+        default: *lagoError
+
+  /lago/api/v1/customers/{external_customer_id}:
+    get:
+      operationId: Lago_GetCustomer
+      tags: [Lago]
+      summary: Returns a customer.
+      parameters: [{name: external_customer_id, in: path, required: true, schema: *string}]
+      responses:
+        "200": {description: The result., content: {application/json: {schema: {type: object, required: [customer], properties: {customer: *lagoObject}}}}}
+        default: *lagoError
+
+  /lago/api/v1/subscriptions:
+    post:
+      operationId: Lago_Subscribe
+      tags: [Lago]
+      summary: Creates a subscription, or changes its plan.
+      requestBody: {required: true, content: {application/json: {schema: {type: object, required: [subscription], properties: {subscription: *lagoObject}}}}}
+      responses:
+        "200": {description: The result., content: {application/json: {schema: {type: object, required: [subscription], properties: {subscription: *lagoObject}}}}}
+        default: *lagoError
+    get:
+      operationId: Lago_ListSubscriptions
+      tags: [Lago]
+      summary: Lists subscriptions.
+      parameters: [*page, {name: per_page, in: query, schema: *pageSize}, {name: external_customer_id, in: query, schema: *string}, {name: plan_code, in: query, schema: *string}, {name: "status[]", in: query, schema: {type: array, items: *string}}]
+      responses:
+        "200": {description: The result., content: {application/json: {schema: {type: object, required: [subscriptions], properties: {subscriptions: {type: array, items: *lagoObject}}}}}}
+        default: *lagoError
+
+  /lago/api/v1/subscriptions/{external_id}:
+    get:
+      operationId: Lago_GetSubscription
+      tags: [Lago]
+      summary: Returns a subscription.
+      parameters: [{name: external_id, in: path, required: true, schema: *string}, {name: status, in: query, schema: *string}]
+      responses:
+        "200": {description: The result., content: {application/json: {schema: {type: object, required: [subscription], properties: {subscription: *lagoObject}}}}}
+        default: *lagoError
+    put:
+      operationId: Lago_UpdateSubscription
+      tags: [Lago]
+      summary: Changes a subscription's name or end.
+      parameters: [{name: external_id, in: path, required: true, schema: *string}]
+      requestBody: {required: true, content: {application/json: {schema: {type: object, required: [subscription], properties: {subscription: *lagoObject}}}}}
+      responses:
+        "200": {description: The result., content: {application/json: {schema: {type: object, required: [subscription], properties: {subscription: *lagoObject}}}}}
+        default: *lagoError
+    delete:
+      operationId: Lago_TerminateSubscription
+      tags: [Lago]
+      summary: Ends a subscription now.
+      parameters: [{name: external_id, in: path, required: true, schema: *string}, {name: status, in: query, schema: *string}, {name: on_termination_credit_note, in: query, schema: *string}, {name: on_termination_invoice, in: query, schema: *string}]
+      responses:
+        "200": {description: The result., content: {application/json: {schema: {type: object, required: [subscription], properties: {subscription: *lagoObject}}}}}
+        default: *lagoError
+
+  /lago/api/v1/wallets:
+    post:
+      operationId: Lago_CreateWallet
+      tags: [Lago]
+      summary: Creates a wallet.
+      requestBody: {required: true, content: {application/json: {schema: {type: object, required: [wallet], properties: {wallet: *lagoObject}}}}}
+      responses:
+        "200": {description: The result., content: {application/json: {schema: {type: object, required: [wallet], properties: {wallet: *lagoObject}}}}}
+        default: *lagoError
+    get:
+      operationId: Lago_ListWallets
+      tags: [Lago]
+      summary: Lists a customer's wallets.
+      parameters: [*page, {name: per_page, in: query, schema: *pageSize}, {name: external_customer_id, in: query, required: true, schema: *string}]
+      responses:
+        "200": {description: The result., content: {application/json: {schema: {type: object, required: [wallets], properties: {wallets: {type: array, items: *lagoObject}}}}}}
+        default: *lagoError
+
+  /lago/api/v1/wallets/{lago_id}:
+    get:
+      operationId: Lago_GetWallet
+      tags: [Lago]
+      summary: Returns a wallet.
+      parameters: [{name: lago_id, in: path, required: true, schema: *string}]
+      responses:
+        "200": {description: The result., content: {application/json: {schema: {type: object, required: [wallet], properties: {wallet: *lagoObject}}}}}
+        default: *lagoError
+    delete:
+      operationId: Lago_TerminateWallet
+      tags: [Lago]
+      summary: Ends a wallet now.
+      parameters: [{name: lago_id, in: path, required: true, schema: *string}]
+      responses:
+        "200": {description: The result., content: {application/json: {schema: {type: object, required: [wallet], properties: {wallet: *lagoObject}}}}}
+        default: *lagoError
+
+  /lago/api/v1/wallets/{lago_id}/wallet_transactions:
+    get:
+      operationId: Lago_ListWalletTransactions
+      tags: [Lago]
+      summary: Lists the changes of a wallet's balance.
+      parameters: [{name: lago_id, in: path, required: true, schema: *string}, *page, {name: per_page, in: query, schema: *pageSize}]
+      responses:
+        "200": {description: The result., content: {application/json: {schema: {type: object, required: [wallet_transactions], properties: {wallet_transactions: {type: array, items: *lagoObject}}}}}}
+        default: *lagoError
+
+  /lago/api/v1/wallet_transactions:
+    post:
+      operationId: Lago_TopUpWallet
+      tags: [Lago]
+      summary: Adds credit to a wallet.
+      parameters: [{name: Idempotency-Key, in: header, schema: *string}]
+      requestBody: {required: true, content: {application/json: {schema: {type: object, required: [wallet_transaction], properties: {wallet_transaction: *lagoObject}}}}}
+      responses:
+        "200": {description: The result., content: {application/json: {schema: {type: object, required: [wallet_transactions], properties: {wallet_transactions: {type: array, items: *lagoObject}}}}}}
+        default: *lagoError
+
+  /lago/api/v1/wallet_transactions/{lago_id}:
+    get:
+      operationId: Lago_GetWalletTransaction
+      tags: [Lago]
+      summary: Returns one change of a wallet's balance.
+      parameters: [{name: lago_id, in: path, required: true, schema: *string}]
+      responses:
+        "200": {description: The result., content: {application/json: {schema: {type: object, required: [wallet_transaction], properties: {wallet_transaction: *lagoObject}}}}}
+        default: *lagoError
+
   /hooks/stripe/{tenant}:
     post:
       operationId: Webhooks_Stripe
