@@ -41,6 +41,15 @@ func (s *Server) readForSignUp(ctx context.Context, tenant nhi.ID, fn func(ledge
 
 // submitSignUp is submitForToken outside a gRPC call. It waits for a new leader.
 func (g signer) submitSignUp(ctx context.Context, tenant nhi.ID, token *registry.Token, ev edge.TokenEvent) (ledger.EventResult, error) {
+	if g.s.raft.Leading() { // a follower's event is counted when it reaches the leader
+		size := len(ev.Body)
+		for _, a := range ev.Addenda {
+			size += len(a.Data)
+		}
+		if err := g.s.limiter.Take(tenant, 1, size, func() bool { return false }); err != nil {
+			return ledger.EventResult{}, err
+		}
+	}
 	r, err := g.submitEvent(ctx, &nhi.Event{
 		V: 1, LedgerID: g.s.identity.LedgerID, Tenant: tenant, Kind: ev.Kind, Agent: token.Agent, Link: token.Link, Account: ev.Account,
 		ID: edge.TokenEventID(tenant, token.Agent, ev.Key), Body: ev.Body, Gateway: &nhi.Gateway{Token: token.ID, Intent: ev.Intent},

@@ -46,6 +46,9 @@ func (s *state) planSubscription(r SubscribeRequest) (*step, error) {
 	if err := subaccount.CheckID(r.ExternalID); err != nil {
 		return nil, refuse("external_id", Invalid, "use 1 to %d ASCII characters without spaces", subaccount.MaxID)
 	}
+	if err := subaccount.CheckID(r.ExternalCustomerID); err != nil && s.findCustomer(r.ExternalCustomerID) == nil {
+		return nil, refuse("external_customer_id", Invalid, "%v", err)
+	}
 	details := CustomerChange{ExternalID: r.ExternalCustomerID, Currency: plan.Currency}
 	if r.Name != "" {
 		details.Details = map[string]string{nameDetail(r.ExternalID): r.Name}
