@@ -177,7 +177,7 @@ func rebind(v ledger.View, b *Binding, at ledger.Stamp) ledger.Decision {
 	if isHandOver(v, old, b) {
 		return handOver(v, old, b, at)
 	}
-	if b.Rank < old.Rank {
+	if b.Rank < old.Rank && !onlyChangesRights(v, old, b) {
 		return refusedRank.decision()
 	}
 	removed := old.remove(v)

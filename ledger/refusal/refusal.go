@@ -101,7 +101,7 @@ func (r *Refusal) setKillSwitch() {
 }
 
 func (r *Refusal) setMeter(kind string, d *meter.Refusal) {
-	r.Meter, r.Message = d, d.Hint
+	r.Meter, r.Message = d, Reword(d.Hint)
 	switch {
 	case r.Outcome == verify.OutcomeQuotaExhausted:
 		r.verb = "reserve"
