@@ -234,13 +234,10 @@ func (s *signUps) useEveryRoute(t *testing.T) {
 	upsert := object{"customer": object{"external_id": jane, "address_line1": "Seeweg 1"}}
 	app.post(t, "/customers", upsert).want(t, http.StatusOK, `"CHE-123"`, `"city":"Zürich"`)
 	wantText(t, s.admin.creto(t, "customer", "show", jane), "Jane Marker", "Seeweg 1, 8001 Zürich", "CHE-123")
-	second := s.admin.start(t, "subscription", "create", "WalkIn", "pro")
-	for second.next() {
-		s.admin.browser.Confirm(t, second.page+"/confirm", map[string][]string{"code": {second.code}})
-	}
-	if r := second.end(t); r.code == 0 || !strings.Contains(r.stderr, "--at") {
-		t.Errorf("want a refusal that names --at:\n%s", r)
-	}
+	second := s.admin.send(t, "subscription", "create", "WalkIn", "pro")
+	wantText(t, s.admin.read(t, second.page), "name it with --at")
+	s.admin.browser.Post(t, second.page+"/reject", nil)
+	second.wantEnd(t, 2)
 
 	s.both(t, "erase subject "+jane)
 	for _, path := range []string{"/customers/" + jane, "/subscriptions?external_customer_id=" + jane, "/wallets?external_customer_id=" + jane} {
@@ -268,11 +265,13 @@ func (s *signUps) get(t *testing.T, app modelClient, path string) string {
 	return string(body)
 }
 
-// disallow ends the right of running jobs too.
+// disallow needs only one admin in a team that enforces supervision. It ends the right of running jobs too.
 func (s *signUps) disallow(t *testing.T) {
 	running := s.storefront(t)
 	s.operator.edit(t, signUpKey, meteringKey)
-	s.confirmSetup(t)
+	r := s.operator.with("HOME="+s.admin.home).send(t, "setup", "creto.yaml", "--yes")
+	s.admin.confirm(t, r)
+	r.wantEnd(t, 0)
 	wantNoSignUp(t, running)
 	if list := s.admin.creto(t, "identity", "list", "--access", "-o", "json"); strings.Contains(list, signUpSentence) {
 		t.Errorf("the access list still has the right:\n%s", list)
