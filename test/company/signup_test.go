@@ -8,6 +8,7 @@ import (
 	"flag"
 	"fmt"
 	"net/http"
+	"net/url"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -196,7 +197,8 @@ func (s *signUps) closeTwoMonths(t *testing.T) {
 
 // checkThisMonth reads drafts. The clock of a cluster from setup cannot be moved, and a change of plan cannot be backdated.
 func (s *signUps) checkThisMonth(t *testing.T) {
-	s.wantTotals(t, 0, s.admin.creto(t, "invoice", "run", "--period", s.month(0).Format("2006-01"), "--out", "drafts", "-o", "json"))
+	r := s.admin.start(t, "invoice", "run", "--period", s.month(0).Format("2006-01"), "--out", t.TempDir(), "-o", "json")
+	s.wantTotals(t, 0, r.wantEnd(t, 0))
 }
 
 // restoreBackup returns to a backup without customers. The backup log has their events.
@@ -235,9 +237,9 @@ func (s *signUps) useEveryRoute(t *testing.T) {
 	app.post(t, "/customers", upsert).want(t, http.StatusOK, `"CHE-123"`, `"city":"Zürich"`)
 	wantText(t, s.admin.creto(t, "customer", "show", jane), "Jane Marker", "Seeweg 1, 8001 Zürich", "CHE-123")
 	second := s.admin.send(t, "subscription", "create", "WalkIn", "pro")
-	wantText(t, s.admin.read(t, second.page), "name it with --at")
-	s.admin.browser.Post(t, second.page+"/reject", nil)
-	second.wantEnd(t, 2)
+	confirm := second.page + "/confirm"
+	s.admin.wantRefused(t, confirm, s.admin.browser.Sign(t, confirm, url.Values{"code": {second.code}}), "name it with --at")
+	second.end(t)
 
 	s.both(t, "erase subject "+jane)
 	for _, path := range []string{"/customers/" + jane, "/subscriptions?external_customer_id=" + jane, "/wallets?external_customer_id=" + jane} {
