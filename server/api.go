@@ -62,7 +62,7 @@ func (s *Server) openAPI(services *grpc.Server, intercept grpc.StreamServerInter
 	}
 	a.recorder = &directRecorder{GatewayServiceClient: cretov1.NewGatewayServiceClient(a.conn), service: newUsageService(s), log: s.log, intercept: intercept}
 	h, err := rest.New(context.Background(), rest.Config{
-		Conn: a.conn, Gateway: a.recorder, Headers: serviceHeaders, SignUp: s.newSignUp(),
+		Conn: a.conn, Gateway: a.recorder, Headers: serviceHeaders, SignUp: signUpHost{s}.api(),
 		Resolver: rest.Catalogue{Plain: rest.Plain{AccountOf: s.accountOf}, Config: declarations{s}.eventConfig},
 		Authenticate: func(ctx context.Context, tenant nhi.ID, token string) (bool, error) {
 			valid, err := s.tokens.Authenticate(ctx, tenant, token)

@@ -18,18 +18,20 @@ import (
 	"github.com/creto-systems/creto/server/rest"
 )
 
-// newSignUp wires the sign-up API to the node. A follower serves it too.
-func (s *Server) newSignUp() rest.SignUp {
+// signUpHost wires the sign-up API to the node. A follower serves it too.
+type signUpHost struct{ *Server }
+
+func (s signUpHost) api() rest.SignUp {
 	return rest.SignUp{
 		Service: &signup.Service{
-			Meter: s.domains.Meter, OpenAddendum: s.openAddendum, Read: s.readForSignUp, Submit: signer{s}.submitSignUp, Preview: s.previewMonth,
+			Meter: s.domains.Meter, OpenAddendum: s.openAddendum, Read: s.readLatest, Submit: signer{s.Server}.submitSignUp, Preview: s.previewMonth,
 		},
 		Status:      func(ctx context.Context, err error) error { return toStatus(ctx, s.log, "sign-up", err) },
-		AwaitBackup: backupSource{s}.awaitBeforeResponse,
+		AwaitBackup: backupSource{s.Server}.awaitBeforeResponse,
 	}
 }
 
-func (s *Server) readForSignUp(ctx context.Context, tenant nhi.ID, fn func(ledger.View, int64) error) error {
+func (s signUpHost) readLatest(ctx context.Context, tenant nhi.ID, fn func(ledger.View, int64) error) error {
 	return s.tenantRead(ctx, tenant[:], cretov1.Consistency_CONSISTENCY_LINEARIZABLE, func(snap *ledger.Snapshot, t ledger.Tenant, _ *cretov1.ReadInfo) error {
 		v, err := snap.View(t)
 		if err != nil {
@@ -61,7 +63,7 @@ func (g signer) submitSignUp(ctx context.Context, tenant nhi.ID, token *registry
 }
 
 // previewMonth implements signup.Service.Preview. Taxes do not change what a wallet pays.
-func (s *Server) previewMonth(ctx context.Context, tenant, customer nhi.ID, month string) (*invoice.Invoice, error) {
+func (s signUpHost) previewMonth(ctx context.Context, tenant, customer nhi.ID, month string) (*invoice.Invoice, error) {
 	r, err := s.invoices.PreviewInvoice(ctx, &cretov1.InvoiceRequest{
 		Tenant: tenant[:], Customer: customer[:], Period: month,
 		Options: &cretov1.InvoiceOptions{StateAllowances: true, Taxes: []*cretov1.InvoiceRate{{Name: "none"}}},
