@@ -241,15 +241,18 @@ func (s *signUps) useEveryRoute(t *testing.T) {
 	s.admin.wantRefused(t, confirm, s.admin.browser.Sign(t, confirm, url.Values{"code": {second.code}}), "name it with --at")
 	second.end(t)
 
-	s.both(t, "erase subject "+jane)
-	for _, path := range []string{"/customers/" + jane, "/subscriptions?external_customer_id=" + jane, "/wallets?external_customer_id=" + jane} {
-		body := s.get(t, app, path)
-		for _, personal := range []string{"Marker", "marker", "Seeweg", "jane-1", "Last"} {
-			if strings.Contains(body, personal) {
-				t.Errorf("GET %s still has %q after the erasure: %s", path, personal, body)
+	t.Log(s.both(t, "erase subject "+jane))
+	expect.Eventually(t, "the end of the erasure", func() error {
+		for _, path := range []string{"/customers/", "/subscriptions?external_customer_id=", "/wallets?external_customer_id="} {
+			body := s.get(t, app, path+jane)
+			for _, personal := range []string{"Marker", "marker", "Seeweg", "jane-1", "Last"} {
+				if strings.Contains(body, personal) {
+					return fmt.Errorf("GET %s still has %q: %s", path, personal, body)
+				}
 			}
 		}
-	}
+		return nil
+	})
 }
 
 func (s *signUps) get(t *testing.T, app modelClient, path string) string {
