@@ -22,6 +22,9 @@ type Right struct {
 	// Permit means that a policy permit that names the kind allows it, in place of a delegation.
 	// See [NamedPermit].
 	Permit bool
+	// TokenAction allows the kind for a token that names this action, from level.SignUps. The
+	// handler must then limit what such a token changes.
+	TokenAction string
 
 	added   roles.Set // allow the kind too, from the feature level addedAt
 	addedAt uint32
@@ -87,6 +90,9 @@ func checkRight(v View, r *Right, ev *Event) *RoleRefusal {
 		return nil
 	}
 	if !r.Admin && (ev.Chain != nil || ev.Gateway != nil && !ev.Confirmed) {
+		return nil
+	}
+	if r.TokenAction != "" && v.Active() >= level.SignUps && ev.Token != nil && slices.Contains(ev.Token.Actions, r.TokenAction) {
 		return nil
 	}
 	held, enough := RolesOf(v, ev.Signer), r.RolesAt(v.Active())
