@@ -305,15 +305,15 @@ print(client.subagent("clerk", ["refund"]).request_approval("refund", {"customer
 
 	// A sub-agent evades neither a rule about its parent nor its parent's total.
 	parent := find(t, s.admin.creto(t, "agent", "list"), `(?m)^refunds +(\w+)`)
-	s.admin.write(t, "totals.yaml", "- {name: refunded, operations: [refund], amount: amount, scope: agent, window: 24h}")
+	s.admin.write(t, "totals.yaml", "- {name: all_refunds, operations: [refund], amount: amount, scope: agent, window: 24h}")
 	s.admin.write(t, "more.cedar", readFile(t, s.admin.path("soft.cedar"))+`
 @id("daily") @oversight("group.finance-approvers") @amount("amount: USD, scale 2")
-forbid (principal, action == Action::"refund", resource) when { context.totals.refunded > 70000 };
+forbid (principal, action == Action::"refund", resource) when { context.totals.all_refunds > 70000 };
 @id("not-hooli") @oversight("group.finance-approvers")
 forbid (principal == Agent::"`+parent+`", action == Action::"refund", resource) when { context.customer == "hooli" };`)
 	s.admin.change(t, "policy publish --soft more.cedar --totals totals.yaml")
 	printed = s.run(t, s.pod, `
-for name, customer, amount in ("a", "hooli", 1), ("b", "acme", 40000), ("c", "acme", 40000):
+for name, customer, amount in ("a", "hooli", 1), ("b", "stark", 40000), ("c", "wayne", 40000):
     with client.subagent(name, ["refund"]) as clerk:
         print(clerk.request_approval("refund", {"customer": customer, "amount": amount}, record=True).outcome)
 `)

@@ -22,6 +22,12 @@ func TestApprovalsAndAdapters(t *testing.T) {
 	typeCheck(t, python, "creto/gateway.py", "creto/langgraph.py", "creto/openai_agents.py", "creto/agent_framework.py")
 }
 
+func TestRefundExample(t *testing.T) {
+	lane.System(t)
+	lane.Reads(t, "docs/guides/frameworks.md")
+	pytestApprovals(t, lane.FrameworkPython(t, "frameworks"), "test_support_refund.py")
+}
+
 // TestAdapterSituations runs sdk/testdata/situations.json. TestCrewAI, TestClaudeAgentSDK and
 // TestVercelAI run it for the other adapters.
 func TestAdapterSituations(t *testing.T) {

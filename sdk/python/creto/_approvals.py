@@ -693,4 +693,8 @@ def _approval(detail: JSON) -> Approval:
         _text=action["parameters"],
         _suggested_text=detail["suggested_parameters"],
         voided=detail.get("voided") is True,
+        start_by=values.optional_time(request.get("start_by_ns", "0")),
+        reported=int(detail.get("report_index", 0)) != 0,
+        stopped=detail.get("stopped") is True,
+        _fencing_token=base64.b64decode(request.get("fencing_token", "")).hex(),
     )

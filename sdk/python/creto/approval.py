@@ -81,6 +81,13 @@ class Approval:
     voided: bool = False
     """Whether a policy change voided the request. Repeat `request_approval` with the same
     idempotency key to ask again. The outcome then becomes "cancelled"."""
+    start_by: datetime | None = None
+    """A minute after the claim, or None if the request is not claimed."""
+    reported: bool = False
+    """Whether the action's result was reported, even if too late to change the outcome."""
+    stopped: bool = False
+    """Whether a kill switch stops the agent."""
+    _fencing_token: str = field(default="", repr=False)
 
     def __bool__(self) -> bool:
         """Whether the action can be claimed, so that `if approval:` does not pass on a denial."""

@@ -16,6 +16,7 @@ from ._config import StrPath, SubAgent, load
 from ._execution import Execution
 from ._hold import Hold
 from ._operations import Operations
+from ._recovery import Recovery
 from ._sandboxes import Sandboxes, Session
 from ._transport import Steps, http_options, run, run_async
 from .claim import AsyncClaim, Claim
@@ -24,7 +25,7 @@ from .reservation import AsyncReservation, Reservation
 from .sandbox import Sandbox, SandboxRequest
 
 
-class _Operations(Approvals, Sandboxes):
+class _Operations(Recovery, Sandboxes):
     pass
 
 
@@ -190,6 +191,9 @@ class Client(_Base):
     cancel_approval = _blocking(Approvals.cancel_approval)
     comment_on_approval = _blocking(Approvals.comment_on_approval)
     ask_human = _blocking(Approvals.ask_human)
+    find_approval = _blocking(Recovery.find_approval)
+    list_approvals = _blocking(Recovery.list_approvals)
+    report_approval = _blocking(Recovery.report_approval)
     claim_approval = _blocking_claim(Approvals.claim_approval)
     sandbox = _blocking_sandbox(Sandboxes.sandbox)
     attach_sandbox = _blocking_sandbox(Sandboxes.attach_sandbox)
@@ -227,6 +231,9 @@ class AsyncClient(_Base):
     cancel_approval = _awaitable(Approvals.cancel_approval)
     comment_on_approval = _awaitable(Approvals.comment_on_approval)
     ask_human = _awaitable(Approvals.ask_human)
+    find_approval = _awaitable(Recovery.find_approval)
+    list_approvals = _awaitable(Recovery.list_approvals)
+    report_approval = _awaitable(Recovery.report_approval)
     claim_approval = _awaitable_claim(Approvals.claim_approval)
     sandbox = _awaitable_sandbox(Sandboxes.sandbox)
     attach_sandbox = _awaitable_sandbox(Sandboxes.attach_sandbox)

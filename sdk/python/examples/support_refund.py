@@ -1,51 +1,47 @@
 """A support agent in LangGraph that pays each refund once. See docs/guides/frameworks.md.
 
-Usage: MODEL=NAME CUSTOMER=ID THREAD=ID [PAYMENTS_URL=URL] python support_refund.py MESSAGE
+Usage: MODEL=NAME CUSTOMER=ID [PAYMENTS_URL=URL] python support_refund.py MESSAGE
        [PAYMENTS_URL=URL] python support_refund.py
 
-CUSTOMER and THREAD stand for your application's session. After a restart, the same command
-continues from refunds.db. Another MESSAGE replaces a refund that still waits for approval.
-Without a MESSAGE, it finishes all customers' queued refunds. Run that on a schedule.
+CUSTOMER stands for your application's session. Without a MESSAGE, it finishes all customers'
+approved and interrupted refunds. Run that on a schedule. The ledger has all of the state.
 """
 
+import hashlib
+import itertools
 import os
-import sqlite3
+import re
 import sys
-import uuid
-from contextlib import closing, suppress
+from contextlib import suppress
 from dataclasses import dataclass
-from typing import Annotated, Any
+from datetime import UTC, datetime, timedelta
+from typing import Any
 
 import httpx
 from langchain_anthropic import ChatAnthropic
-from langchain_core.messages import AIMessage, AnyMessage, HumanMessage, ToolMessage
-from langchain_core.runnables import RunnableConfig
-from langchain_core.tools import InjectedToolCallId, tool
-from langgraph.checkpoint.sqlite import SqliteSaver
+from langchain_core.messages import AnyMessage, HumanMessage
+from langchain_core.tools import tool
 from langgraph.graph import START, MessagesState, StateGraph
-from langgraph.prebuilt import ToolNode
+from langgraph.prebuilt import ToolNode, tools_condition
 from langgraph.runtime import get_runtime
 
 import creto
 from creto.gateway import Gateway
-from creto.langgraph import require_approval, resume, route_tools
 
-DATABASE = "refunds.db"
-SCHEMA = """
-CREATE TABLE IF NOT EXISTS refunds (
-    key TEXT PRIMARY KEY, call_id TEXT UNIQUE, customer TEXT, order_id TEXT, amount INTEGER,
-    state TEXT DEFAULT 'queued', attempt INTEGER DEFAULT 0);
-CREATE UNIQUE INDEX IF NOT EXISTS one_per_order ON refunds (customer, order_id)
-    WHERE state IN ('queued', 'paid')"""
-STATES = {
-    "queued": "queued: the payment is not confirmed yet, and will be retried",
-    "paid": "paid",
-    "declined": "declined by the payment provider",
-    "over_limit": "refused: the customer has no refunds left",
+RETRY_WINDOW = timedelta(hours=23)  # shorter than the provider's and the ledger's keys last
+DECISION_WINDOW = timedelta(days=31)  # longer than a request can wait for finance
+UNPAID = ("denied", "responded", "withdrawn", "edited", "expired", "lapsed", "cancelled", "failed")
+ACTIONABLE = ("approved", "claimed", "unknown", "denied", "expired", "lapsed")
+DESCRIPTIONS = {
+    "pending": "waiting for finance",
+    "approved": "approved, and will be paid",
+    "claimed": "queued: the payment is not confirmed yet",
+    "unknown": "delayed: finance checks whether it was paid",
+    "executed": "paid",
+    "failed": "declined by the payment provider, or over the customer's limit",
 }
 
 client = creto.Client()
-gateway = Gateway(client).langchain_anthropic()
 
 
 @dataclass(frozen=True)
@@ -53,24 +49,21 @@ class Session:
     customer: str
 
 
-class State(MessagesState):
-    customer: str
+@dataclass(frozen=True)
+class Order:
+    """What the ledger knows about an order's refund."""
 
-
-class NotRefundedError(Exception):
-    """No money was paid. Creto records the call as failed, and the model is told."""
-
-
-def sql(statement: str, *values: object) -> list[Any]:
-    with closing(sqlite3.connect(DATABASE, timeout=30)) as db, db:
-        return db.execute(statement, values).fetchall()
+    resource: str
+    key: str  # of the current attempt's request, reservation and payment
+    request: creto.Approval | None  # the one that is open or paid, or else the last one
+    asked: int  # how many requests finance has received
 
 
 def pay(key: str, customer: str, order: str, amount: int) -> bool:
     """Return whether the provider paid, or raise httpx.HTTPError if that is unknown.
 
     Replace this with your provider's call. It must give the same result for the same key, and
-    decline an order that is not the customer's.
+    decline an order that is not the customer's or is past your refund period.
     """
     if not (url := os.getenv("PAYMENTS_URL")):
         return True  # a dry run
@@ -82,161 +75,180 @@ def pay(key: str, customer: str, order: str, amount: int) -> bool:
     return True
 
 
-def finish(key: str) -> None:
-    """Reserve, pay and settle a queued refund. Each step has a stored key, so a repeat is safe."""
-    query = "SELECT customer, order_id, amount, attempt FROM refunds WHERE key = ?"
-    [(customer, order, amount, attempt)] = sql(query, key)
-    try:
-        hold = client.reserve(
-            "refunds", 1, customer=customer, idempotency_key=f"{key}/{attempt}", resume=True
+def normalize(order: str) -> str:
+    """Return an order's ID as the provider gets it, so that "#E5" and "e5" are one order."""
+    return re.sub(r"[#\s]", "", order).casefold()
+
+
+def resource_of(*ids: str) -> str:
+    """Name a customer, or a customer's order. Resources cannot be erased, so this has no IDs."""
+    return "refund:" + "/".join(hashlib.sha256(i.encode()).hexdigest()[:32] for i in ids)
+
+
+def read_order(resource: str) -> Order:
+    """Find the order's current key. A key ends with a request that can no longer be paid."""
+    requests = []
+    for attempt in itertools.count():
+        key = f"{resource}/{attempt}"
+        if (request := client.find_approval("refund", key, resource=resource)) is not None:
+            requests.append(request)
+        if request is None or request.outcome not in UNPAID:
+            break
+    asked = client.list_approvals(resource_prefix=resource)  # retention keeps these forever
+    requests += asked
+    last = max(requests, key=lambda r: r.id, default=None)
+    current = next((r for r in requests if r.outcome not in UNPAID), last)
+    return Order(resource, key, current, len(asked))
+
+
+def ask(order: Order, arguments: dict[str, Any], edited: creto.Approval | None = None) -> None:
+    """Request a refund. Of several replicas, the first gets the key, and the others its request."""
+    with suppress(creto.ConflictError):
+        client.request_approval(
+            "refund",
+            arguments,
+            resource=order.resource,
+            idempotency_key=order.key,
+            supersedes=edited,
         )
-    except creto.LimitExceededError:
-        state = "over_limit"
-    except creto.DeniedError:  # such as by a kill switch; the same key would be refused forever
-        sql("UPDATE refunds SET attempt = attempt + 1 WHERE key = ? AND attempt = ?", key, attempt)
-        raise
+
+
+def ask_again(order: Order, request: creto.Approval) -> None:
+    """Follow finance's edit of the amount, or replace a request that a policy change voided."""
+    if not request.deadline or request.deadline < datetime.now(UTC) - DECISION_WINDOW:
+        return  # retention may have pruned its replacement
+    if request.outcome == "cancelled" and request.voided and request.arguments:
+        ask(order, request.arguments)
+    elif request.outcome == "edited" and (edit := request.suggested_parameters):
+        amount = edit.get("amount")
+        if type(amount) is int and amount > 0 and edit == request.parameters | {"amount": amount}:
+            ask(order, edit, request)
+
+
+def is_payable(request: creto.Approval) -> bool:
+    if request.start_by is None:
+        return request.outcome == "approved" and not request.voided
+    return not request.reported and datetime.now(UTC) < request.start_by + RETRY_WINDOW
+
+
+def finish(key: str, request: creto.Approval) -> None:
+    """Claim, reserve, pay, settle and report. Any replica can repeat each step."""
+    if request.stopped or not request.arguments:
+        raise creto.DeniedError("a kill switch stops the agent, or the request was erased")
+    if request.outcome == "approved":
+        with suppress(creto.AlreadyClaimedError):
+            client.claim_approval(request, request.parameters)
+    customer, order, amount = (request.arguments[name] for name in ("customer", "order", "amount"))
+    try:
+        hold = client.reserve("refunds", 1, customer=customer, idempotency_key=key, resume=True)
+    except creto.LimitExceededError:  # every replica gets this result for the key
+        paid = False
     else:
-        state = "paid" if pay(key, customer, order, amount) else "declined"
-        hold.settle(1 if state == "paid" else 0)
-    sql("UPDATE refunds SET state = ? WHERE key = ? AND state = 'queued'", state, key)
-    if state == "paid":
+        paid = pay(key, customer, order, amount)
+        hold.settle(1 if paid else 0)
+    client.report_approval(request, "executed" if paid else "failed")
+    if paid:
         print(f"refunded {amount} cents to {customer}", flush=True)
 
 
-def finish_interrupted(customer: str | None = None) -> bool:
-    """Finish the queued refunds of one customer, or of all. Return whether none is left."""
-    query = "SELECT key FROM refunds WHERE state = 'queued' AND customer = coalesce(?, customer)"
-    for (key,) in sql(query, customer):
-        try:
-            # A kill switch refuses only a new reservation, and the refund may already have its own.
-            client.reserve("refund_retries", 1).settle(0)
-            finish(key)
-        except (httpx.HTTPError, creto.CretoError) as error:
-            print(f"refund {key} stays queued: {error}", flush=True)
-    return not sql(query, customer)
+def advance(resource: str) -> Order:
+    """Take an order's refund as far as it can go now, and return its state."""
+    order = read_order(resource)
+    try:
+        if order.request is not None and order.request.outcome in ("edited", "cancelled"):
+            ask_again(order, order.request)
+            order = read_order(resource)
+        if order.request is not None and is_payable(order.request):
+            finish(order.key, order.request)
+            order = read_order(resource)
+    except (httpx.HTTPError, creto.CretoError) as error:  # the money may have moved: report nothing
+        print(f"{resource} is unfinished: {error}", flush=True)
+        order = read_order(resource)
+    return order
 
 
-def result_of(call_id: str) -> str | None:
-    """Describe the current state of a tool call's refund, if the call has stored one."""
-    rows = sql("SELECT amount, order_id, state FROM refunds WHERE call_id = ?", call_id)
-    for amount, order, state in rows:
-        return f"The refund of {amount} cents for order {order} is {STATES[state]}."
-    return None
+def finish_all(customer: str | None = None) -> bool:
+    """Advance one customer's large refunds, or all refunds. Return whether none is left to pay."""
+    now = datetime.now(UTC)
+    prefix = resource_of(customer) if customer else resource_of()
+    found = client.list_approvals(
+        states=ACTIONABLE, resource_prefix=prefix, since=now - DECISION_WINDOW
+    )
+    if not customer:  # too slow for each message
+        found += client.list_approvals(
+            states=ACTIONABLE, resource_prefix=prefix, since=now - RETRY_WINDOW, allowed=True
+        )
+    orders = [advance(resource) for resource in dict.fromkeys(r.resource for r in found)]
+    return not any(o.request is not None and is_payable(o.request) for o in orders)
 
 
-@require_approval("refund", client=client, amounts="amount: USD, scale 2", exclude=["call_id"])
-def checked_refund(customer: str, order: str, amount: int, call_id: str) -> str | None:
-    """Policy and approvers see these arguments. The body runs only once it is authorized."""
-    if customer != get_runtime(Session).context.customer:  # an approver can edit any argument
-        raise NotRefundedError("A refund cannot go to another customer.")
-    if amount <= 0:
-        raise NotRefundedError("The amount must be positive.")
-    key = uuid.uuid4().hex
-    insert = "INSERT OR IGNORE INTO refunds VALUES (?, ?, ?, ?, ?, 'queued', 0) RETURNING key"
-    if not sql(insert, key, call_id, customer, order, amount):
-        raise NotRefundedError(f"Order {order} already has a refund.")
-    with suppress(httpx.HTTPError, creto.CretoError):  # the money may have moved: keep it queued
-        finish(key)
-    if sql("SELECT 1 FROM refunds WHERE key = ? AND state NOT IN ('queued', 'paid')", key):
-        raise NotRefundedError(result_of(call_id))
-    return result_of(call_id)
+def describe(order: str, request: creto.Approval | None) -> str:
+    if request is None:
+        return f"Order {order} has no refund."
+    if request.outcome == "pending":
+        print("waiting for approval", request.id, request.url, flush=True)
+    amount = request.parameters.get("amount", "some")  # unless it was erased
+    state = DESCRIPTIONS.get(request.outcome, request.outcome)
+    return f"The refund of {amount} cents for order {order} is {state}. {request.response}"
 
 
-@tool
-def refund(order: str, amount: int, call_id: Annotated[str, InjectedToolCallId]) -> Any:
-    """Refund one of the customer's orders. The amount is in USD cents."""
-    return checked_refund(get_runtime(Session).context.customer, order, amount, call_id)
-
-
-def obstacle(customer: str, order: str) -> str | None:
-    """Return why a refund would fail, so that nobody is asked to approve it."""
-    query = "SELECT state FROM refunds WHERE customer = ? AND order_id = ?"
-    for (state,) in sql(query, customer, order):
-        if state in ("queued", "paid"):
-            return f"Order {order} already has a refund, which is {STATES[state]}."
+def request_refund(customer: str, order: str, amount: int) -> str:
+    state = advance(resource_of(customer, order))
+    if (request := state.request) is not None and request.outcome not in UNPAID:
+        # A cancellation could overtake an approval, so finance gets a correction as a comment.
+        if request.outcome == "pending" and amount != request.parameters.get("amount"):
+            with suppress(creto.ConflictError):  # it was decided meanwhile
+                text = f"The customer now asks for {amount} cents."
+                client.comment_on_approval(request, text, idempotency_key=f"{request.id}/{amount}")
+        return "No new refund was made. " + describe(order, request)
+    if amount <= 0 or not order:
+        return "A refund needs an order and a positive amount."
     quotas = client.quotas("refunds", customer=customer, or_default=True)
     if any(quota.mode == "block" and quota.remaining < 1 for quota in quotas):
         return "The customer has no refunds left."
-    return None
+    try:
+        ask(state, {"customer": customer, "order": order, "amount": amount, "asked": state.asked})
+    except creto.DeniedError as error:
+        return f"The refund was refused: {error}"
+    return describe(order, advance(state.resource).request)
 
 
-def refresh(message: AnyMessage) -> AnyMessage:
-    """Update a tool's saved result. After a crash or an outage, its refund ends elsewhere."""
-    if isinstance(message, ToolMessage) and (result := result_of(message.tool_call_id)):
-        return ToolMessage(result, tool_call_id=message.tool_call_id)
-    return message
+@tool
+def refund(order: str, amount: int) -> str:
+    """Refund one of the customer's orders, in USD cents. To withdraw a waiting refund, pass 0."""
+    return request_refund(get_runtime(Session).context.customer, normalize(order), amount)
 
 
-def model(state: State) -> dict[str, list[AnyMessage]]:
-    customer, messages = state["customer"], [refresh(message) for message in state["messages"]]
+@tool
+def refund_status(order: str) -> str:
+    """Return the current state of the refund for one of the customer's orders."""
+    customer, order = get_runtime(Session).context.customer, normalize(order)
+    return describe(order, advance(resource_of(customer, order)).request)
+
+
+def model(state: MessagesState) -> dict[str, list[AnyMessage]]:
+    gateway = Gateway(client).langchain_anthropic()
     chat = ChatAnthropic(model_name=os.environ["MODEL"], max_tokens_to_sample=1024, **gateway)
-    bound = chat.bind_tools([refund], parallel_tool_calls=False)
-    answer = bound.invoke(messages, extra_headers={"Creto-Customer": customer})
-    # The tool runs again at each resume, so the check is here: it must not strand a request.
-    for call in answer.tool_calls:
-        if why := obstacle(customer, str(call["args"].get("order"))):
-            return {"messages": [answer, *refuse(answer, why)]}
-    return {"messages": [answer]}
+    bound = chat.bind_tools([refund, refund_status], parallel_tool_calls=False)
+    headers = {"Creto-Customer": get_runtime(Session).context.customer}
+    return {"messages": [bound.invoke(state["messages"], extra_headers=headers)]}
 
 
-def refuse(message: AnyMessage, why: str) -> list[AnyMessage]:
-    calls = message.tool_calls if isinstance(message, AIMessage) else []
-    return [ToolMessage(why, tool_call_id=call["id"], status="error") for call in calls]
-
-
-def route(state: State) -> Any:
-    refused = isinstance(state["messages"][-1], ToolMessage)
-    return "model" if refused else route_tools(state, client=client)
-
-
-builder = StateGraph(State, context_schema=Session)
+builder = StateGraph(MessagesState, context_schema=Session)
 builder.add_node("model", model)
-builder.add_node("tools", ToolNode([refund], handle_tool_errors=NotRefundedError))
+builder.add_node("tools", ToolNode([refund, refund_status]))
 builder.add_edge(START, "model")
-builder.add_conditional_edges("model", route)
+builder.add_conditional_edges("model", tools_condition)
 builder.add_edge("tools", "model")
 
 
-def was_replaced(request: int) -> bool:
-    approval = client.get_approval(request)
-    return approval.outcome == "cancelled" and not approval.voided
-
-
-def reply(checkpointer: SqliteSaver, session: Session, thread: str, text: str) -> str:
-    graph = builder.compile(checkpointer)
-    config: RunnableConfig = {"configurable": {"thread_id": thread}}
-    saved = graph.get_state(config)
-    if saved.values.get("customer", session.customer) != session.customer:
-        raise PermissionError(f"thread {thread} belongs to another customer")
-    finish_interrupted(session.customer)
-
-    messages: list[AnyMessage] = saved.values.get("messages", [])
-    is_repeat = [m.content for m in messages if isinstance(m, HumanMessage)][-1:] == [text]
-    step: Any = None  # the same message continues a turn that has tasks left
-    if not (is_repeat and saved.tasks):
-        for item in saved.interrupts:
-            client.cancel_approval(item.value["creto_reference"])
-        results = refuse(messages[-1], "Cancelled by a new message.") if messages else []
-        # After a crash, the last messages may be in no checkpoint. The others merge by their IDs.
-        step = {"customer": session.customer, "messages": [*messages, *results, HumanMessage(text)]}
-    while True:
-        result = graph.invoke(step, config, context=session, durability="sync")
-        if not (interrupts := result.get("__interrupt__")):
-            return str(result["messages"][-1].text)
-        for item in interrupts:
-            request = item.value
-            print("waiting for approval", request["creto_approval"], request["url"], flush=True)
-        step = resume(interrupts, client=client)
-        # The process with a newer message has the thread now. Resuming would overwrite its state.
-        if any(was_replaced(item.value["creto_approval"]) for item in interrupts):
-            return "The refund request was cancelled."
+def reply(session: Session, text: str) -> str:
+    finish_all(session.customer)
+    result = builder.compile().invoke({"messages": [HumanMessage(text)]}, context=session)
+    return str(result["messages"][-1].text)
 
 
 if __name__ == "__main__":
-    for statement in SCHEMA.split(";"):
-        sql(statement)
     if len(sys.argv) == 1:
-        sys.exit(0 if finish_interrupted() else 1)
-    with SqliteSaver.from_conn_string(DATABASE) as saver:
-        session = Session(os.environ["CUSTOMER"])
-        print("agent:", reply(saver, session, os.environ["THREAD"], sys.argv[1]))
+        sys.exit(0 if finish_all() else 1)
+    print("agent:", reply(Session(os.environ["CUSTOMER"]), sys.argv[1]))
