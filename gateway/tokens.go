@@ -240,8 +240,12 @@ func (g *Gateway) authenticate(r *http.Request, fresh bool) (*caller, *wire.Erro
 		return nil, invalidKey("a subscription login, which the gateway does not accept or forward. " +
 			"To use the subscription, remove the gateway's URL from the client and start it with `creto run --own-login`")
 	}
-	if !ok || tenant != g.tenant {
+	if !ok {
 		return nil, invalidKey(unknownKey)
+	}
+	if tenant != g.tenant { // the token's own text has that ID, and nothing is looked up
+		return nil, invalidKey("not for this gateway, which does not serve the tenant " + tenant.String() + " that the key names. " +
+			"Use that tenant's own gateway, or your own provider login with `creto run --own-login`")
 	}
 	customers := r.Header.Values(customerHeader)
 	if len(customers) > 1 || len(customers) == 1 && (customers[0] == "" || len(customers[0]) > subaccount.MaxID || !utf8.ValidString(customers[0])) {

@@ -62,8 +62,11 @@ func (g *Gateway) callerOf(r *http.Request) (*caller, error) {
 		}
 	}
 	tenant, id, ok := registry.ParseToken(token)
-	if !ok || !strings.EqualFold(scheme, "Bearer") || tenant != g.Tenant {
+	if !ok || !strings.EqualFold(scheme, "Bearer") {
 		return nil, errToken
+	}
+	if tenant != g.Tenant { // the token's own text has that ID, and nothing is looked up
+		return nil, &httpError{http.StatusUnauthorized, "this gateway does not serve the tenant " + tenant.String() + " that the token names; use that tenant's own gateway"}
 	}
 	return &caller{cluster: g.Cluster, tenant: tenant, timeout: g.Timeout, token: token, id: id, connectionsURL: g.ConnectionsURL}, nil
 }

@@ -6,8 +6,12 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"regexp"
 	"strings"
 	"testing"
+	"time"
+
+	"github.com/golang-jwt/jwt/v5"
 
 	"github.com/creto-systems/creto/test/internal/browser"
 	"github.com/creto-systems/creto/test/internal/expect"
@@ -35,6 +39,11 @@ func TestSecondTenant(t *testing.T) {
 	o.write(t, "creto.yaml", readFile(t, o.path("creto.yaml"))+entry)
 	o.edit(t, "subsidiary.secret}", "subsidiary.secret, scopes: [profile, email, groups]}") // the mock needs the scope
 	o.write(t, "subsidiary.secret", provider.ClientSecret)
+	keys, err := provider.Keypair.JWKS()
+	expect.NoError(t, err)
+	o.write(t, "subsidiary.jwks", string(keys))
+	o.edit(t, "node:\n", strings.NewReplacer("TENANT", second.tenant, "}]", fmt.Sprintf(", jwks_file: %q}]", o.path("subsidiary.jwks"))).
+		Replace(h.take(t, "workload_issuers:").text))
 	h.take(t, "creto setup creto.yaml --ssh --yes") // the test must play systemd meanwhile
 	printed, _ := c.setupOverSSH(t, func() {})
 	wantText(t, printed, "other_tenants")
@@ -42,7 +51,13 @@ func TestSecondTenant(t *testing.T) {
 	// These are the variables of the first fence.
 	operator.shell = o.with("TENANT="+second.tenant, "CRETO_CONFIG=keys/admin/config.yaml")
 	admin := second.newPerson("subsidiary-lead", "")
-	admin.acceptInvitation(t, h.run(t, "approver invite"))
+	deputy := second.newPerson("subsidiary-deputy", "")
+	invitations := regexp.MustCompile(`https://\S+/console/invitation#\S+`).FindAllString(h.run(t, "approver invite"), -1)
+	if len(invitations) != 2 {
+		t.Fatalf("got the invitations %q, want two", invitations)
+	}
+	admin.acceptInvitation(t, invitations[0])
+	deputy.acceptInvitation(t, invitations[1])
 	admin.browser.Confirm(t, second.console("/teams"), url.Values{
 		"name": {"design"}, "group": {"design"}, "own_login": {"true"}, "supervision": {"enforce"},
 	})
@@ -52,7 +67,25 @@ func TestSecondTenant(t *testing.T) {
 	uma.shell = uma.with("TENANT=" + second.tenant)
 	h.people["engineer"] = uma
 	h.run(t, "creto login")
+	admin.shell = admin.with("TENANT=" + second.tenant)
+	h.people["admin"] = admin
+	h.run(t, "creto price publish")
 	h.wantAllRun(t)
+
+	t.Run("billing", func(t *testing.T) {
+		prices := deputy.browser.Get(t, second.console("/prices"))
+		deputy.browser.Confirm(t, second.console(find(t, prices.Body, `/prices/\w{64}/approve`)), url.Values{"sales": {prices.Field(t, "sales")}})
+		from := time.Now().UTC().Format(time.RFC3339Nano)
+		identity, err := provider.Keypair.SignJWT(jwt.MapClaims{
+			"iss": "https://k8s.subsidiary.example", "aud": c.url, "sub": "system:serviceaccount:prod:renderer", "exp": time.Now().Add(time.Hour).Unix(),
+		})
+		expect.NoError(t, err)
+		pod := c.newShell("renderer", "CRETO_API_URL="+c.url, "CRETO_TENANT="+second.tenant, "CRETO_IDENTITY_TOKEN_FILE=jwt")
+		pod.write(t, "jwt", identity)
+		service := modelClient{transport: c.transport, url: c.url + "/v1/tenants/-", key: strings.TrimSpace(pod.creto(t, "auth", "token"))}
+		service.post(t, "/usage", object{"usage": []object{{"id": "1", "quantities": []object{{"meter": "images", "n": 6}}}}}).want(t, http.StatusOK)
+		find(t, admin.creto(t, "invoice", "make", "--customer", "Acme", "--from", from), `(?m)^total +3\.00$`)
+	})
 
 	var rounds int
 	bothWork := func(t *testing.T) {
@@ -90,7 +123,12 @@ func TestSecondTenant(t *testing.T) {
 
 	t.Run("limits", func(t *testing.T) {
 		token := strings.TrimSpace(uma.creto(t, "auth", "token"))
-		c.modelsAt(c.hosts[0], token).claude(t, "Hello.").want(t, http.StatusUnauthorized)
+		// A valid token learns no more than one with a wrong secret.
+		for _, key := range []string{token, token[:len(token)-8] + "AAAAAAAA"} {
+			refusal := "does not serve the tenant " + second.tenant
+			c.modelsAt(c.hosts[0], key).claude(t, "Hello.").want(t, http.StatusUnauthorized, refusal)
+			modelClient{transport: c.transport, url: c.url, key: key}.post(t, "/mcp/wiki", object{}).want(t, http.StatusUnauthorized, refusal)
+		}
 		wantText(t, c.admin.browser.Get(t, c.url+"/console/signin?tenant=unknown").Body, "No tenant with this ID")
 	})
 
