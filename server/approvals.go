@@ -29,6 +29,7 @@ func (s *Server) approvalConfig() approvalapi.Config {
 		Reads: snapshots{s}, OpenAddendum: s.openAddendum, Token: g.token, SubmitAsNode: s.submitAsNode, RequestURL: s.requestURL,
 		ConsoleURL: s.ConsoleURL(), Member: limitedMember, SubmitEvent: g.submitEvent, Caller: g.callerID, WaitTurn: s.domains.Reads.Wait,
 		Oversight: s.domains.Oversight, Tokens: newTokenIssuer(s), Delegation: signin.DelegationOf, Roster: s.names.Roster,
+		CheckMeter: s.checkMeter,
 		SubmitForToken: func(ctx context.Context, tenant nhi.ID, token *registry.Token, e approvalapi.Event) (*cretov1.Result, error) {
 			return g.submitForToken(ctx, tenant, token, edge.TokenEvent{
 				Key: e.Key, Kind: e.Kind, Account: token.Account, Link: e.Link, Body: e.Body, Intent: e.Intent, Addenda: e.Addenda,

@@ -262,6 +262,8 @@ func (g *guard) allowRequest(ctx context.Context, c caller, method string, req a
 	switch {
 	case len(raw) == 0 && r.on == onLog:
 		on, look = roles.Spine, func() held { return held{} }
+	case len(raw) == 0:
+		return held{}, 0, refuse(KindInvalid, "the request names no tenant; set tenant or tenant_text, or send the token of an agent, a service or a login")
 	case len(raw) != len(nhi.ID{}):
 		return held{}, 0, refuse(KindInvalid, "tenant has %d bytes, want 16", len(raw))
 	case nhi.ID(raw).IsZero():

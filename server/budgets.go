@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/creto-systems/creto/billing/budgetprices"
+	"github.com/creto-systems/creto/billing/knownmeter"
 	"github.com/creto-systems/creto/ledger"
 	"github.com/creto-systems/creto/ledger/edge"
 	"github.com/creto-systems/creto/meter/budgetapi"
@@ -22,7 +23,8 @@ func (s *Server) newBudgetService() cretov1.BudgetServiceServer {
 	return budgetapi.New(budgetapi.Config{
 		CheckPrices: func(v ledger.View, now int64, meter string) error { return budgetprices.InView(v, now).Check(meter) },
 		ShareModels: func(v ledger.View, now int64) func(a, b string) bool { return budgetprices.InView(v, now).ShareModels },
-		Reads:       s, Meter: s.domains.Meter, Token: g.token, Submit: g.submitBudgetEvent, AwaitsRestore: g.awaitsRestore, CustomerAccount: customerCreator(s).Account,
+		Reads:       s, Meter: s.domains.Meter, Token: g.token, Submit: g.submitBudgetEvent, CustomerAccount: customerCreator(s).Account,
+		IsKeyUsed: g.isKeyUsed, AwaitsRestore: awaitsRestore, CheckMeter: s.checkMeter,
 	})
 }
 
@@ -68,11 +70,18 @@ func (g signer) firstEvent(ctx context.Context, tenant nhi.ID, index uint64) (*n
 	return nhi.DecodeEvent(stored.Payload)
 }
 
+func (s *Server) checkMeter(v ledger.View, token *registry.Token, meter string) error {
+	return knownmeter.Check(v, s.now(), token, meter)
+}
+
 // awaitsRestore implements budgetapi.Config.AwaitsRestore.
-func (g signer) awaitsRestore(v ledger.View, token *registry.Token, key string) (bool, error) {
-	if stop := oversight.StopOf(v, nhi.ID{}); stop == nil || !stop.By.IsZero() {
-		return false, nil
-	}
+func awaitsRestore(v ledger.View) bool {
+	stop := oversight.StopOf(v, nhi.ID{})
+	return stop != nil && stop.By.IsZero()
+}
+
+// isKeyUsed implements budgetapi.Config.IsKeyUsed.
+func (g signer) isKeyUsed(v ledger.View, token *registry.Token, key string) (bool, error) {
 	snap, err := g.s.ledger.Read()
 	if err != nil {
 		return false, err
@@ -80,7 +89,7 @@ func (g signer) awaitsRestore(v ledger.View, token *registry.Token, key string) 
 	defer snap.Close()
 	tenant := v.Tenant()
 	if _, err = snap.Request(tenant.Slot, token.Agent, edge.TokenEventID(tenant.ID, token.Agent, key)); errors.Is(err, ledger.ErrNotFound) {
-		return true, nil
+		return false, nil
 	}
-	return false, err
+	return err == nil, err
 }

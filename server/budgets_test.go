@@ -227,7 +227,7 @@ func TestTokenReservations(t *testing.T) {
 	group.Wait()
 	b.want(bot, "GET /budgets", "", 200, "budgets.0.spent=1.00", "budgets.0.held=0.00", "budgets.0.remaining=0.00")
 
-	tokens := b.want(bot, reserve, `{"idempotency_key": "d", "meter": "tokens", "amount": "10"}`, 200, "currency=")
+	tokens := b.want(bot, reserve, `{"idempotency_key": "d", "meter": "llm_tokens_input", "amount": "10"}`, 200, "currency=")
 	b.want(bot, settle(tokens), `{"amount": "1.5"}`, 400)
 	b.want(bot, settle(tokens), `{"amount": "25"}`, 200, "over=15", "released=0")
 	b.want(bot, settle(tokens), `{"amount": "25"}`, 200, "duplicate=true")

@@ -280,7 +280,7 @@ func (a *stopAgent) sandboxPaths() []stopPath {
 func (a *stopAgent) quotaPaths() []stopPath {
 	ctx, tenant, budgets := a.t.Context(), a.Tenant[:], cretov1.NewBudgetServiceClient(a.conn)
 	reserve := func() (*cretov1.ReserveResponse, error) {
-		return budgets.Reserve(ctx, &cretov1.ReserveRequest{Tenant: tenant, IdempotencyKey: rand.Text(), Meter: "rows", Amount: "1"})
+		return budgets.Reserve(ctx, &cretov1.ReserveRequest{Tenant: tenant, IdempotencyKey: rand.Text(), Meter: "images", Amount: "1"})
 	}
 	reserved, enforcer := prepareTwo(func() uint64 { return must(reserve()).GetReservationId() }), a.startEnforcer()
 	return []stopPath{

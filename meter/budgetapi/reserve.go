@@ -45,7 +45,7 @@ func (s *service) Reserve(ctx context.Context, req *cretov1.ReserveRequest) (*cr
 		if u, err = reserveUnit(v, req); err != nil {
 			return err
 		}
-		return s.checkRestore(v, token, key)
+		return s.checkNew(v, token, key, u.meter)
 	}); err != nil {
 		return nil, err
 	}
@@ -91,18 +91,21 @@ func (s *service) Reserve(ctx context.Context, req *cretov1.ReserveRequest) (*cr
 	return resp, nil
 }
 
-// checkRestore refuses a reservation without using up its key. With a new key, a job that was
-// settled before the restore would be billed twice.
-func (s *service) checkRestore(v ledger.View, token *registry.Token, key string) error {
-	if s.AwaitsRestore == nil {
+// checkNew refuses a new reservation without using up its key. A repeat passes, so that it gets its
+// first result.
+func (s *service) checkNew(v ledger.View, token *registry.Token, key, meterName string) error {
+	refused := s.CheckMeter(v, token, meterName)
+	if s.AwaitsRestore(v) { // with a new key, a job that was settled before the restore would be billed twice
+		refused = failure(codes.PermissionDenied, verify.OutcomeDenied.String(), kind.Reserve+" refused: a kill switch stops all agents after a restore",
+			"nothing was recorded; retry with the same idempotency key once a tenant admin has cleared the switch")
+	}
+	if refused == nil {
 		return nil
 	}
-	waits, err := s.AwaitsRestore(v, token, key)
-	if err != nil || !waits {
+	if used, err := s.IsKeyUsed(v, token, key); err != nil || used {
 		return err
 	}
-	return failure(codes.PermissionDenied, verify.OutcomeDenied.String(), kind.Reserve+" refused: a kill switch stops all agents after a restore",
-		"nothing was recorded; retry with the same idempotency key once a tenant admin has cleared the switch")
+	return refused
 }
 
 // spender returns the caller's token if it allows an action and can also settle.

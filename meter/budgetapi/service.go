@@ -44,9 +44,12 @@ type Config struct {
 	// Submit signs an event for a token and returns its result once it is committed. The event of the
 	// same execution is no duplicate.
 	Submit func(ctx context.Context, tenant nhi.ID, token *registry.Token, e Event) (*cretov1.Result, error)
-	// AwaitsRestore reports whether the kill switch of a restore would refuse a token's event with an
-	// unused key. Optional.
-	AwaitsRestore func(v ledger.View, token *registry.Token, key string) (bool, error)
+	// IsKeyUsed reports whether the log has an event of the token's agent with an idempotency key.
+	IsKeyUsed func(v ledger.View, token *registry.Token, key string) (bool, error)
+	// AwaitsRestore reports whether the kill switch of a restore stops all agents.
+	AwaitsRestore func(v ledger.View) bool
+	// CheckMeter returns a status error if a token cannot reserve on a meter because it is unknown.
+	CheckMeter func(v ledger.View, token *registry.Token, meter string) error
 	// CheckPrices returns why a new budget on a meter could limit nothing, or nil.
 	CheckPrices func(v ledger.View, now int64, meter string) error
 	// ShareModels returns a [limits.Grant]'s function of that name. It is valid while the view is open.

@@ -6,8 +6,6 @@ import (
 	"strconv"
 
 	"github.com/creto-systems/creto/ledger"
-	"github.com/creto-systems/creto/ledger/refusal"
-	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/budgets"
 	"github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
@@ -79,13 +77,4 @@ func (ms meters) convert(u *cretov1.Usage) (err error) {
 		}
 	}
 	return nil
-}
-
-// explain gives a quota's refusal a reason in the meter's unit.
-func (ms meters) explain(r *cretov1.Result) {
-	if outcome := verify.OutcomeCode(r.GetOutcomeCode()); outcome == verify.OutcomeQuotaExhausted && r.GetReason() == "" {
-		if why := refusal.Decode(kind.Usage, outcome, r.GetDetail()); why.Cause == refusal.Quota && ms[why.Meter.Meter].Definition.GetScale() > 0 {
-			r.Reason = why.InUnit(ms[why.Meter.Meter].Meter)
-		}
-	}
 }

@@ -100,7 +100,7 @@ func (s *Service) Record(ctx context.Context, req *cretov1.RecordRequest) (*cret
 		return nil, err
 	}
 	for k, r := range resp.GetResults() {
-		meters.explain(r)
+		r.Reason = meters.reason(r)
 		out[places[k]] = r
 	}
 	resp.Results = out

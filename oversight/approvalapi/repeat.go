@@ -73,7 +73,7 @@ func (s *State) findRepeat(p *proposal, key nhi.Digest, supersedes uint64) (requ
 			other = request
 		}
 	}
-	switch {
+	switch { // the Python SDK's find_approval reads the request's ID from the first two messages
 	case other != 0:
 		return 0, 0, &Refusal{Outcome: verify.OutcomeConflict, Refusal: kind.Refusal{
 			Reason: kind.Reason(verify.OutcomeConflict.String()), Index: other,

@@ -106,7 +106,7 @@ func (r *requester) run(ctx context.Context) (*cretov1.RequestApprovalResponse, 
 // planLocally plans a new erasable action from a state that may be behind. That is safe because Apply
 // refuses the slot if this node has missed a request with the same key.
 func (r *requester) planLocally(s *State) (err error) {
-	if r.body.Supersedes != 0 || r.newKey != (nhi.Digest{}) {
+	if r.body.Supersedes != 0 || r.newKey != (nhi.Digest{}) || r.checkMeters(s) != nil {
 		return errNeedCurrent
 	}
 	if r.plan, err = s.plan(r.proposal, r.body.Key, 0); err != nil || !r.plan.action.Erasable() {
@@ -124,10 +124,26 @@ func (r *requester) makePlan(s *State) (err error) {
 		}
 		key = r.newKey
 	}
-	if r.plan, err = s.plan(r.proposal, key, r.body.Supersedes); err != nil || r.plan.repeats == 0 {
+	if r.plan, err = s.plan(r.proposal, key, r.body.Supersedes); err != nil {
 		return err
 	}
+	if r.plan.repeats == 0 {
+		return r.checkMeters(s)
+	}
 	return r.respond(s, r.plan.repeats)
+}
+
+// checkMeters refuses a new request that would reserve on an unknown meter.
+func (r *requester) checkMeters(s *State) error {
+	for _, wanted := range r.body.Reserve {
+		// The SDKs look up a key with an amount of 0, and expect the encoder's error.
+		if wanted.Amount > 0 && r.cfg.CheckMeter != nil {
+			if err := r.cfg.CheckMeter(s.View, r.token, wanted.Meter); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }
 
 // submitPlan commits the planned request, and sets the response if it is accepted.

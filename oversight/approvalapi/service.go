@@ -52,6 +52,9 @@ type Config struct {
 	Member func(ctx context.Context) nhi.ID
 	// Token returns the caller's agent or service token.
 	Token func(ctx context.Context, tenant nhi.ID) (*registry.Token, error)
+	// CheckMeter returns a status error if a token cannot reserve on a meter because it is unknown.
+	// It may be nil.
+	CheckMeter func(v ledger.View, token *registry.Token, meter string) error
 	// SubmitForToken signs an event for a token and returns its result once it is committed.
 	SubmitForToken func(ctx context.Context, tenant nhi.ID, token *registry.Token, e Event) (*cretov1.Result, error)
 	// SubmitAsNode signs an event as the node and returns its result once it is committed.

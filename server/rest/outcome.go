@@ -10,6 +10,7 @@ import (
 	"github.com/creto-systems/creto/ledger/refusal"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/kind"
+	"github.com/creto-systems/creto/meter/usageapi"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
@@ -66,22 +67,8 @@ func hintOf(r *cretov1.Result) string {
 	return hintStale
 }
 
-// reasonOf says why usage does not count. What has a leaf says it in the leaf's detail, which is binary.
-func reasonOf(r *cretov1.Result) string {
-	if r.GetReason() != "" || statusOf(r) != http.StatusForbidden {
-		return r.GetReason()
-	}
-	why := decodeRefusal(r)
-	switch {
-	case why.Cause == refusal.Quota:
-		return why.Message
-	case why.Cause == refusal.Policy && why.Policy != nil && len(why.Policy.Policies) > 0:
-		return "blocked by policies " + strings.Join(why.Policy.Policies, ", ")
-	case why.Registry != nil:
-		return refusal.RuleText(why.Rule)
-	}
-	return why.Text()
-}
+// reasonOf says why usage does not count.
+func reasonOf(r *cretov1.Result) string { return usageapi.Reason(r) }
 
 // decodeRefusal explains a result whose status is 403.
 func decodeRefusal(r *cretov1.Result) *refusal.Refusal {

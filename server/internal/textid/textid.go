@@ -12,14 +12,25 @@ import (
 
 	"github.com/creto-systems/creto/nhi"
 	"github.com/creto-systems/creto/nhi/registry"
+	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 )
 
 const suffix = "_text"
 
-// Resolve decodes each top-level text ID of a request into its bytes field and clears the text, so
-// later code sees a single form. It fails if a text ID is malformed or the two forms differ.
-// It reads no state, so its errors are safe to return before authorization.
+// Resolve decodes each text ID of a request, and of its usage records, into its bytes field and
+// clears the text, so later code sees a single form. It fails if a text ID is malformed or the two
+// forms differ. It reads no state, so its errors are safe to return before authorization.
 func Resolve(request any) error {
+	if record, ok := request.(*cretov1.RecordRequest); ok {
+		for i, u := range record.GetUsage() {
+			if u.GetAccountText() == "" { // reflection is slow for a large batch
+				continue
+			}
+			if err := Resolve(u); err != nil {
+				return fmt.Errorf("usage[%d]: %w", i, err)
+			}
+		}
+	}
 	message, ok := request.(proto.Message)
 	if !ok {
 		return nil
@@ -49,13 +60,12 @@ func Resolve(request any) error {
 	return nil
 }
 
-// DefaultTenant gives a request that has a tenant_text field, but names no tenant, that of an
-// agent's or a login's token. Call it after [Resolve]. The guard still checks the token.
+// DefaultTenant gives a request whose tenant field is empty the tenant of an agent's, a service's
+// or a login's token. Call it after [Resolve]. The guard still checks the token.
 func DefaultTenant(request any, token []byte) {
 	r, ok := request.(interface {
 		proto.Message
 		GetTenant() []byte
-		GetTenantText() string
 	})
 	if !ok || len(r.GetTenant()) > 0 {
 		return
