@@ -693,6 +693,7 @@ def _approval(detail: JSON) -> Approval:
         _text=action["parameters"],
         _suggested_text=detail["suggested_parameters"],
         voided=detail.get("voided") is True,
+        created_at=values.optional_time(request.get("created_ns", "0")),
         start_by=values.optional_time(request.get("start_by_ns", "0")),
         reported=int(detail.get("report_index", 0)) != 0,
         stopped=detail.get("stopped") is True,

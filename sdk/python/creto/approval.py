@@ -81,6 +81,7 @@ class Approval:
     voided: bool = False
     """Whether a policy change voided the request. Repeat `request_approval` with the same
     idempotency key to ask again. The outcome then becomes "cancelled"."""
+    created_at: datetime | None = None
     start_by: datetime | None = None
     """A minute after the claim, or None if the request is not claimed."""
     reported: bool = False

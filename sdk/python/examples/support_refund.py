@@ -115,7 +115,7 @@ def ask(order: Order, arguments: dict[str, Any], edited: creto.Approval | None =
 
 def ask_again(order: Order, request: creto.Approval) -> None:
     """Follow finance's edit of the amount, or replace a request that a policy change voided."""
-    if not request.deadline or request.deadline < datetime.now(UTC) - DECISION_WINDOW:
+    if not request.created_at or request.created_at < datetime.now(UTC) - DECISION_WINDOW:
         return  # retention may have pruned its replacement
     if request.outcome == "cancelled" and request.voided and request.arguments:
         ask(order, request.arguments)

@@ -221,7 +221,7 @@ def test_erased_refund_is_not_paid_again(cluster, client, replica, refund, provi
     refund("M3", 10)
     agent = replica()
     paid = agent.read_order(agent.resource_of("acme", "m3")).request
-    cluster.run("erase", "request", str(paid.id), "--yes")
+    cluster.run("erase", "request", str(paid.id))
     assert client.get_approval(paid.id).arguments is None
     assert "is paid" in refund("M3", 20)
     assert provider.paid == [("m3", 1000)]
