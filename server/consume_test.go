@@ -12,6 +12,7 @@ import (
 
 	meterkind "github.com/creto-systems/creto/meter/kind"
 	"github.com/creto-systems/creto/nhi"
+	"github.com/creto-systems/creto/nhi/registry"
 	cretov1 "github.com/creto-systems/creto/proto/creto/v1"
 	"github.com/creto-systems/creto/server/internal/textid"
 	"github.com/creto-systems/creto/test/lane"
@@ -20,7 +21,7 @@ import (
 func TestReservationNeedsAKnownMeter(t *testing.T) {
 	lane.Integration(t)
 	s := openShop(t, DevConfig{Nodes: 3})
-	token := s.agentToken(s.service, meterkind.Reserve, meterkind.Close)
+	token := s.agentToken(s.service, meterkind.Close, meterkind.Reserve)
 	reserve := func(node int, key, meter string) (*cretov1.ReserveResponse, error) {
 		return cretov1.NewBudgetServiceClient(s.dial(node, token, false)).Reserve(t.Context(),
 			&cretov1.ReserveRequest{IdempotencyKey: key, Account: s.account.String(), Meter: meter, Amount: "1"})
@@ -67,6 +68,18 @@ func TestReservationNeedsAKnownMeter(t *testing.T) {
 	if again, err := reserve(1, "job", "defined"); err != nil || again.GetReservationId() != first.GetReservationId() {
 		t.Errorf("a repeat got %v, %v, want reservation %d", again, err, first.GetReservationId())
 	}
+}
+
+func TestApprovalReservesOnlyKnownMeters(t *testing.T) {
+	lane.Integration(t)
+	b := newBudgetTest(t)
+	bot := b.holder(registry.Agent, nhi.ID{3}, []string{"approval.*", "pay", meterkind.Close, meterkind.Reserve})
+	request := func(meter string) string {
+		return `{"idempotency_key": "a", "execution_id": "0123456789abcdef", "action": {"operation": "pay"}, "reserve": [{"meter": "` + meter + `", "amount": "1"}]}`
+	}
+	token := b.tokenOf(bot, "approval.*")
+	b.want(token, "POST /approvals", request("image"), 400, "kind=unknown_meter")
+	b.want(token, "POST /approvals", request("images"), 200, "claim.reservation_ids.#=1")
 }
 
 // Every method about a tenant takes it from the token. The exceptions read the spine without one.
