@@ -71,7 +71,7 @@ class Recovery(Approvals):
             raise errors.InvalidRequestError("allowed requires since")
         start = values.to_ns("since", since)
         params: JSON = {"page_size": 1000, "include_allowed": allowed}
-        found = []
+        found: list[Approval] = []
         while True:
             page = yield from self._nodes.call("GET", f"{self._tenant}/approvals", params=params)
             for request in page["approvals"]:
