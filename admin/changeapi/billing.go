@@ -27,7 +27,7 @@ func (s *Service) isBilling(v ledger.View, e change.Event) bool {
 
 func notForBilling(kind string) error {
 	return status.Errorf(codes.FailedPrecondition,
-		"a billing login changes only invoices, funds, payment links and unresolved calls, so it cannot %s (%s); ask a tenant admin",
+		"a billing login changes only invoices, customers' terms, funds, payment links and unresolved calls, so it cannot %s (%s); ask a tenant admin",
 		changereview.Action(kind), kind)
 }
 

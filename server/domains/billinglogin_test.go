@@ -59,8 +59,8 @@ func TestBillingKinds(t *testing.T) {
 		}
 	}
 	want := []string{
-		"fund.close", "fund.open", "fund.topup", "inference.resolve", "invoice.collect", "invoice.credit", "invoice.dispute",
-		"invoice.issue", "invoice.pay", "invoice.void", "stripe.payer",
+		"customer.terms", "fund.close", "fund.open", "fund.topup", "inference.resolve", "invoice.collect", "invoice.credit",
+		"invoice.dispute", "invoice.issue", "invoice.pay", "invoice.void", "stripe.payer",
 	}
 	if slices.Sort(got); !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q, which docs/reference/change-requests.md lists", got, want)

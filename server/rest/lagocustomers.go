@@ -43,7 +43,7 @@ func setCustomer(c *signUpCall) (object, error) {
 // readPaymentTerm refuses net_payment_term, the days that a customer has to pay.
 func readPaymentTerm(f *fields) {
 	if f.text("net_payment_term") != "" {
-		f.refuse("net_payment_term", signup.Unsupported, "only an admin sets the days to pay; remove the field")
+		f.refuse("net_payment_term", signup.Unsupported, "a person sets the days to pay, with creto customer update; remove the field")
 	}
 }
 

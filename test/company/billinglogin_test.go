@@ -67,11 +67,17 @@ func TestBillingLogin(t *testing.T) {
 
 func (s *seller) hireClerk(t *testing.T) {
 	wantText(t, s.people["ben"].tryLogin(t, "--role", "billing").stderr, "you do not have the billing role", "People page")
-	s.clerk = s.newPerson("clerk", "")
+	s.clerk = s.inviteClerk(t)
+}
+
+// inviteClerk returns a person with the billing role, a passkey and a login.
+func (s *adminPair) inviteClerk(t *testing.T) *person {
+	clerk := s.newPerson("clerk", "")
 	page, _ := s.submit(t, "/people/new", url.Values{"name": {address("clerk")}, "role": {"billing"}})
 	s.together(t, page, "", nothing, "billing")
-	s.clerk.acceptInvitation(t, s.clerk.awaitMail(t, "/console/invitation#").Body)
-	s.clerk.loginAs(t, "billing")
+	clerk.acceptInvitation(t, clerk.awaitMail(t, "/console/invitation#").Body)
+	clerk.loginAs(t, "billing")
+	return clerk
 }
 
 // subscribe uses the authority's key only to save time.

@@ -37,6 +37,7 @@ type signUps struct {
 	python, node string // the directories with Lago's clients
 	safe         string // has the recovery file
 	backup       string // from before the first customer
+	clerk        *person
 	orders       []order
 	today        time.Time
 }
@@ -159,9 +160,9 @@ func (s *signUps) month(n int) time.Time {
 
 // closeMonth issues a month's invoices, and returns the run's rows as JSON.
 func (s *signUps) closeMonth(t *testing.T, month time.Time) string {
-	r := s.admin.start(t, "invoice", "run", "--period", month.Format("2006-01"), "--issue", "--out", "invoices", "-o", "json")
+	r := s.clerk.start(t, "invoice", "run", "--period", month.Format("2006-01"), "--issue", "--out", "invoices", "-o", "json")
 	for r.next() {
-		s.admin.confirm(t, r)
+		s.clerk.confirm(t, r)
 	}
 	return r.wantEnd(t, 0)
 }
@@ -188,9 +189,10 @@ func (s *signUps) wantTotals(t *testing.T, month int, run string) (file string) 
 }
 
 func (s *signUps) closeTwoMonths(t *testing.T) {
+	s.clerk = s.inviteClerk(t)
 	for month := -2; month < 0; month++ {
 		file := s.wantTotals(t, month, s.closeMonth(t, s.month(month)))
-		report := s.admin.creto(t, "invoice", "verify", strings.TrimSuffix(file, filepath.Ext(file))+".json", "--trust", s.operator.path("cluster/trust.txt"))
+		report := s.clerk.creto(t, "invoice", "verify", strings.TrimSuffix(file, filepath.Ext(file))+".json", "--trust", s.operator.path("cluster/trust.txt"))
 		find(t, report, `\nverdict +pass\n`)
 	}
 }
