@@ -189,7 +189,7 @@ func (s *signUps) wantTotals(t *testing.T, month int, run string) (file string) 
 }
 
 func (s *signUps) closeTwoMonths(t *testing.T) {
-	s.clerk = s.inviteClerk(t)
+	s.clerk = (&adminPair{company: s.company, deputy: s.deputy}).inviteClerk(t)
 	for month := -2; month < 0; month++ {
 		file := s.wantTotals(t, month, s.closeMonth(t, s.month(month)))
 		report := s.clerk.creto(t, "invoice", "verify", strings.TrimSuffix(file, filepath.Ext(file))+".json", "--trust", s.operator.path("cluster/trust.txt"))
