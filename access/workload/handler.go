@@ -177,7 +177,9 @@ func rebind(v ledger.View, b *Binding, at ledger.Stamp) ledger.Decision {
 	if isHandOver(v, old, b) {
 		return handOver(v, old, b, at)
 	}
-	if b.Rank < old.Rank && !onlyChangesRights(v, old, b) {
+	// An admin could also remove the authority's binding and make another, and bind refuses the same in both cases.
+	byAdmin := v.Active() >= level.LoginSetup && b.Rank == registry.RankTenantAdmin
+	if b.Rank < old.Rank && !byAdmin {
 		return refusedRank.decision()
 	}
 	removed := old.remove(v)

@@ -13,7 +13,7 @@ import (
 )
 
 func TestAnAdminHandsOverTheAuthoritysBinding(t *testing.T) {
-	for _, active := range []uint32{level.HandOvers - 1, level.HandOvers} {
+	for _, active := range []uint32{level.HandOvers - 1, level.HandOvers, level.LoginSetup} {
 		w := newWorld(t, active)
 		registrar := w.grant(w.Register("hr", registry.Service), roles.Registrar)
 		admin := w.grant(w.Register("root", registry.Human), roles.TenantAdmin)
@@ -33,6 +33,13 @@ func TestAnAdminHandsOverTheAuthoritysBinding(t *testing.T) {
 		bob := w.Register("bob", registry.Human)
 		w.link = w.delegate(bob, 24*time.Hour, "usage")
 		w.wantRefused(refusedRank, rebind(registrar, "s"))
+		if active >= level.LoginSetup {
+			w.Accepted(rebind(admin, "other jobs"))
+			w.wantRefused(refusedRank, rebind(registrar, "s"))
+			w.link = w.delegate(bob, 24*time.Hour, "policy.publish")
+			w.wantRefused(refusedPrivileged, rebind(admin, "more jobs"))
+			continue
+		}
 		w.wantRefused(refusedRank, rebind(admin, "other jobs"))
 		if active < level.HandOvers {
 			w.wantRefused(refusedRank, rebind(admin, "s"))

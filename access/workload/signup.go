@@ -1,7 +1,6 @@
 package workload
 
 import (
-	"bytes"
 	"slices"
 
 	"github.com/creto-systems/creto/ledger"
@@ -9,7 +8,6 @@ import (
 	"github.com/creto-systems/creto/ledger/rows"
 	"github.com/creto-systems/creto/ledger/verify"
 	"github.com/creto-systems/creto/meter/subaccount"
-	"github.com/creto-systems/creto/nhi/canon"
 	"github.com/creto-systems/creto/nhi/registry"
 )
 
@@ -34,11 +32,4 @@ func MaySignUp(v ledger.View, token *registry.Token) (granted bool) {
 		return !granted
 	})
 	return granted
-}
-
-// onlyChangesRights reports whether a tenant admin's binding admits the same jobs as the old one. Setup
-// can then edit, with a login, a workload that it has created with the recovery file.
-func onlyChangesRights(v ledger.View, old, next *Binding) bool {
-	return v.Active() >= level.SignUps && next.Rank == registry.RankTenantAdmin &&
-		bytes.Equal(canon.MustMarshal(next.Body.Selector), canon.MustMarshal(old.Body.Selector))
 }

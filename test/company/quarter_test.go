@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/golang-jwt/jwt/v5"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -60,6 +61,8 @@ func liveAQuarter(t *testing.T, n size) {
 	c.admin.loginAs(t, "tenant-admin")
 	s.ada.login(t)
 	s.auditor.login(t)
+	c.operator.edit(t, "{name: engineering,", "{name: engineering, workloads: [{name: nightly, owner: ada@example.com, claims: {repository_id: 7, event_name: schedule}}],")
+	c.operator.creto(t, "setup", "creto.yaml", "--yes")
 	s.turnOn(t)
 	start := time.Now()
 
@@ -68,6 +71,7 @@ func liveAQuarter(t *testing.T, n size) {
 	done.run(t, safe, s.putFileAway)
 	done.run(t, "a new provider", s.addProvider, safe)
 	done.run(t, "a new MCP server", s.addServer, safe)
+	done.run(t, "a workload from the first day changes", s.changeWorkload, safe)
 	done.run(t, teams, s.changeTeams, safe)
 	done.run(t, "some changes need the file", s.needsFile, teams)
 	done.run(t, "a team is split", s.splitTeam, teams)
@@ -210,6 +214,16 @@ func (s *quarter) addServer(t *testing.T) {
 func (s *quarter) wantBudget(t *testing.T, team, amount string) {
 	t.Helper()
 	wantText(t, s.admin.creto(t, "budget", "get", team), amount)
+}
+
+// changeWorkload edits a workload that setup has created with the recovery file.
+func (s *quarter) changeWorkload(t *testing.T) {
+	w := s.first
+	w.edit(t, "repository_id: 7, event_name: schedule", "repository_id: 7, event_name: [push, schedule]")
+	s.run(t, w, 1)
+	s.wantMatch(t, w)
+	job := s.jobToken(t, jwt.MapClaims{"repository_id": "7", "event_name": "push"})
+	s.modelsAt(s.hosts[0], job).gpt(t, "Hello.").wantAnswer(t)
 }
 
 func (s *quarter) changeTeams(t *testing.T) {
