@@ -257,6 +257,5 @@ const (
 	SignUps       = V9 // a workload whose entry allows it creates and changes customers, subscriptions and wallets
 	BillingLogins = V9 // a person with the billing role closes the month with a login and a passkey
 	CustomerTerms = V9 // a customer has stored discounts, tax rates and days to pay
-	CreditNotes   = V9 // a credit note states its net amount and its taxes
 	KnownMeters   = V9 // a reservation needs a meter with a definition, a price or a limit
 )
