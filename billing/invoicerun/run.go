@@ -5,7 +5,9 @@
 package invoicerun
 
 import (
+	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -37,6 +39,8 @@ type Config struct {
 	// Book is the price book if the cluster does not store it.
 	Book    *price.Book
 	TaxHook invoicing.TaxHook
+	// KeepTaxes replaces TaxHook with the LastTaxes of Service.
+	KeepTaxes bool
 	// WithCosts replaces the evidence with files that keep the seller's costs in the billed events.
 	WithCosts bool
 	// Service reads the meters that errors name. It is required with a Signer.
@@ -110,6 +114,9 @@ func Run(ctx context.Context, cfg Config, req *cretov1.DraftInvoicesRequest) (ou
 	for _, w := range warnings {
 		cfg.Warn(w)
 	}
+	if cfg.KeepTaxes {
+		r.TaxHook = cfg.Service.LastTaxes(taxedCustomer(results))
+	}
 	for group := range slices.Chunk(results, groupSize) {
 		var some []*Outcome
 		for _, result := range group {
@@ -127,6 +134,17 @@ func Run(ctx context.Context, cfg Config, req *cretov1.DraftInvoicesRequest) (ou
 		}
 	}
 	return outcomes, nil
+}
+
+// taxedCustomer returns the name of a customer whose invoice has tax, or "".
+func taxedCustomer(results []*cretov1.InvoiceResult) string {
+	for _, result := range results {
+		var document struct{ Taxes []any }
+		if json.Unmarshal([]byte(result.GetDocument()), &document) == nil && len(document.Taxes) > 0 {
+			return cmp.Or(result.GetCustomerName(), nhi.ID(result.GetCustomer()).String())
+		}
+	}
+	return ""
 }
 
 // Download writes the files of one issued invoice or credit note. inv is an invoice's document, or nil to use the stored one.

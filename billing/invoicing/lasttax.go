@@ -3,6 +3,7 @@ package invoicing
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 
 	"google.golang.org/grpc/status"
@@ -19,8 +20,9 @@ import (
 
 // LastTaxes returns a hook that gives an invoice the rates of the one that its customer was issued
 // last, unless the customer has stored rates. That one can be void, so that billing a period again keeps
-// its tax. The hook lists the tenant's invoices once, and is not safe for concurrent use.
-func (s *Service) LastTaxes() TaxHook {
+// its tax. The hook lists the tenant's invoices once, and is not safe for concurrent use. taxed names a customer
+// whose draft shows that the seller charges tax, and can be empty.
+func (s *Service) LastTaxes(taxed string) TaxHook {
 	var history *TaxHistory
 	return func(ctx context.Context, inv *invoice.Invoice) (taxes []price.Tax, err error) {
 		if inv.Terms == nil || inv.StoredTerms().HasTaxes() {
@@ -37,7 +39,9 @@ func (s *Service) LastTaxes() TaxHook {
 				if err != nil {
 					return err
 				}
-				history = NewTaxHistory(all)
+				if history = NewTaxHistory(all); taxed != "" {
+					history.taxed = fmt.Sprintf("that of %q", taxed)
+				}
 			}
 			taxes, err = history.RatesFor(inv, func(record *cretov1.Invoice) (*invoice.Invoice, error) {
 				last, _, err := FetchDocument(ctx, cl, tenant, record.GetNumber())
@@ -56,7 +60,7 @@ const recentInvoices = 100
 type TaxHistory struct {
 	byCustomer map[string][]*cretov1.Invoice // the latest first
 	unread     []*cretov1.Invoice            // of the recent ones
-	taxed      string                        // the number of a recent one with tax
+	taxed      string                        // names a recent one with tax
 }
 
 // NewTaxHistory takes all of a tenant's invoices, and sorts them in place.

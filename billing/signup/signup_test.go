@@ -187,9 +187,26 @@ func TestBackdatedSubscriptionStartsWhereTheLastEnded(t *testing.T) {
 	first := w.subscribe("small")
 	w.wait(5)
 	ended := must(w.Terminate(w.ctx, w.by, "s", Termination{}))(w).Ended
-	second := must(w.Subscribe(w.ctx, w.by, SubscribeRequest{ExternalID: "s", ExternalCustomerID: "c", Plan: "small", Start: first.Start}))(w)
+	second := must(w.Subscribe(w.ctx, w.by, SubscribeRequest{ExternalID: "s", ExternalCustomerID: "c", Plan: "small", Start: first.Start.Add(time.Hour)}))(w)
 	if second.ID == first.ID || !second.Start.Equal(ended) {
 		t.Errorf("got %+v, want a new subscription from %s", second, ended)
+	}
+}
+
+func TestLateRepeatUndoesNothing(t *testing.T) {
+	for _, change := range []func(*world){
+		func(w *world) { must(w.Terminate(w.ctx, w.by, "s", Termination{}))(w) },
+		func(w *world) { w.subscribe("large") },
+	} {
+		w := newWorld(t, level.SignUps)
+		request := SubscribeRequest{ExternalID: "s", ExternalCustomerID: "c", Plan: "small", Start: timeAt(w.Now)}
+		for range 2 {
+			must(w.Subscribe(w.ctx, w.by, request))(w)
+		}
+		w.wait(5)
+		change(w)
+		_, err := w.Subscribe(w.ctx, w.by, request)
+		w.wantRefusal("subscription_at", err)
 	}
 }
 

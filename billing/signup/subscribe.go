@@ -69,6 +69,8 @@ func (s *state) planSubscription(r SubscribeRequest) (*step, error) {
 	switch {
 	case sub == nil && taken, sub != nil && !sub.hasEnded() && sub.current.Customer != owner.ID:
 		return nil, refuse("external_id", Exists, "another customer's subscription has the ID")
+	case sub != nil && sub.isUndoneBy(r, owner.ID):
+		return nil, refuse("subscription_at", Exists, "this request has already created the subscription, which has changed since; to subscribe to the plan again, omit the field")
 	case sub == nil || sub.hasEnded():
 		next, err = s.planStart(r, owner, plan, sub)
 	default:
@@ -78,6 +80,14 @@ func (s *state) planSubscription(r SubscribeRequest) (*step, error) {
 		return next, err
 	}
 	return s.withCustomerFirst(details, next)
+}
+
+// isUndoneBy reports whether a request is a late repeat of the one that created the subscription, and
+// would undo its termination or a change of its plan.
+func (sub *subscription) isUndoneBy(r SubscribeRequest, owner nhi.ID) bool {
+	first := sub.history[len(sub.history)-1]
+	isRepeat := first.Customer == owner && first.Plan == r.Plan && !r.Start.IsZero() && first.Start == r.Start.UnixNano()
+	return isRepeat && (sub.status == Terminated || sub.status == Active && sub.current.Plan != r.Plan)
 }
 
 // withCustomerFirst returns the step that a change of a customer still needs, or else next.

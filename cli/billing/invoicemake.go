@@ -211,7 +211,7 @@ func (o *makeOptions) request(ctx context.Context, env *cmdenv.Env) (req invoici
 			return taxes, nil
 		}
 	} else if o.keepsTaxes() {
-		req.TaxHook = newInvoicing(env).LastTaxes()
+		req.TaxHook = newInvoicing(env).LastTaxes("")
 	}
 	return req, nil
 }

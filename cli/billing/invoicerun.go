@@ -119,9 +119,7 @@ func runInvoices(ctx context.Context, env *cmdenv.Env, o *runOptions) error {
 	var outcomes []*invoicerun.Outcome
 	err = env.CallUnbounded(ctx, func(ctx context.Context, cl *creto.Client) (err error) {
 		defer endStage()
-		if cfg.Service = invoicing.Connected(cl); o.keepsTaxes() { // without a connection for each customer
-			cfg.TaxHook = cfg.Service.LastTaxes()
-		}
+		cfg.Service, cfg.KeepTaxes = invoicing.Connected(cl), o.keepsTaxes() // without a connection for each customer
 		if cfg.Conn = cl; o.issue {
 			signer, err := runSigner(ctx, env, cl, month)
 			if err != nil {

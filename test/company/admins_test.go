@@ -136,8 +136,9 @@ func loginAlone(t *testing.T, c *company) {
 	wantText(t, ada.tryLogin(t, "--role", "tenant-admin").stderr, "you do not have the tenant-admin role")
 	ada.login(t)
 	ada.start(t, "quota", "set", "engineering", "calls", "1").wantEnd(t, 1, "--role tenant-admin")
-	ada.signIn(t)
-	ada.wantRefused(t, r.page+"/reject", nil, "do not permit")
+	ben := c.people["ben"] // Ada can have the billing role by now
+	ben.signIn(t)
+	ben.wantRefused(t, r.page+"/reject", nil, "do not permit")
 }
 
 const reviewedFiles = `

@@ -144,6 +144,7 @@ func (s *signUps) signUp(t *testing.T) {
 	if killed != nil {
 		killed.start(t)
 		killed.awaitListener(t)
+		s.awaitReadiness(t, "ready")
 	}
 	if err != nil || killed == nil {
 		t.Fatalf("the shop has failed: %v\n%s", err, &stderr)
