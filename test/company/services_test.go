@@ -19,6 +19,7 @@ import (
 
 	"github.com/creto-systems/creto/test/fakes/provider"
 	"github.com/creto-systems/creto/test/internal/devtest"
+	"github.com/creto-systems/creto/test/internal/devtest"
 	"github.com/creto-systems/creto/test/internal/expect"
 	"github.com/creto-systems/creto/test/lane"
 )
@@ -115,7 +116,7 @@ func (s *services) newPod(t *testing.T, account string) *shell {
 func (s *services) pythonIn(ctx context.Context, pod *shell, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, s.python, args...)
 	cmd.Dir = pod.home
-	cmd.Env = pod.env
+	cmd.Env = pod.with(devtest.BytecodeEnv()).env // compiling LangGraph takes longer than running the agent
 	return cmd
 }
 

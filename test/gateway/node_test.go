@@ -62,7 +62,11 @@ func nodeRunsTheGateway(t *testing.T, s *scenario) {
 	register := func() string {
 		return s.run(t, "inference", "register", "--name", "node-gateway", "--dir", g.dir, "-q")
 	}
-	id := register() // it also writes a separate gateway's file
+	records := func() int {
+		return len(strings.Fields(s.run(t, "event", "list", "--kind", "upstream.record", "--limit", "0", "-q")))
+	}
+	earlier := records() // by the gateways of other cases
+	id := register()     // it also writes a separate gateway's file
 
 	// The node runs without a valid file, and without the tenant.
 	startFor(nhi.ID{15: 1})
@@ -87,9 +91,7 @@ func nodeRunsTheGateway(t *testing.T, s *scenario) {
 	// A node that is not from setup serves its own file, and records each change of it.
 	awaitRecords := func(n int) {
 		t.Helper()
-		waitFor(t, "the record of the deployments", func() bool {
-			return len(strings.Fields(s.run(t, "event", "list", "--kind", "upstream.record", "-q"))) == n
-		})
+		waitFor(t, "the record of the deployments", func() bool { return records() == earlier+n })
 	}
 	awaitRecords(1)
 
