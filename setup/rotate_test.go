@@ -97,8 +97,10 @@ func TestRotateAndRestore(t *testing.T) {
 	s.run("ada is listed in admins, but is revoked", "The cluster differs")
 	s.edit("[ada]", "[ben]")
 	s.run("invite ben", succeeds)
-	s.edit("[ben]", "[ada]")
+	s.edit("[ben]", "[ben, ada]")
 	s.run("invite ada", succeeds)
+	s.edit("[ben, ada]", "[ada]")
+	s.run("remove the tenant-admin role of ben", succeeds)
 
 	stop()
 	s.edit(s.host(0), s.host(1))
