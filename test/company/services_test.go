@@ -19,7 +19,6 @@ import (
 
 	"github.com/creto-systems/creto/test/fakes/provider"
 	"github.com/creto-systems/creto/test/internal/devtest"
-	"github.com/creto-systems/creto/test/internal/devtest"
 	"github.com/creto-systems/creto/test/internal/expect"
 	"github.com/creto-systems/creto/test/lane"
 )
