@@ -119,7 +119,7 @@ func (h *house) live() {
 	h.use(h.top, h.boss, h.red, "messages", 4, "")
 	h.use(h.top, h.boss, h.red, "disk", 9, "")
 	h.Accepted(h.Submit(h.Under(h.below, h.bot, "approval.request", h.red, []byte{0xa0}))...)
-	h.ok(kind.QuotaBody{Account: h.red, Meter: "sandbox_cpu_ns", Period: kind.Month, Limit: 100, Mode: kind.Block}, kind.Set)
+	h.ok(kind.QuotaBody{Account: h.red, Meter: "sandbox_cpu_ns", Period: kind.Month, Limit: 1000, Mode: kind.Block}, kind.Set)
 	g, err := kind.DecodeGrant(h.Accepted(h.Submit(h.Under(h.below, h.bot, kind.Reserve, h.red, kind.ReserveBody{Meter: "sandbox_cpu_ns", Want: 20}))...).Detail)
 	if err != nil {
 		h.T.Fatal(err)

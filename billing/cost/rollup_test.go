@@ -154,7 +154,7 @@ func (h *history) step() {
 		h.report(r, true, h.imports)
 	case n < 80:
 		h.define(pick(r, rollupMeters...))
-	case n < 83 && h.leases < 4: // the quota allows no more
+	case n < 83 && h.leases < 4:
 		h.leases++
 		h.live()
 	case n < 87 && len(h.reports) > 0:
