@@ -27,7 +27,7 @@ func (s signUpHost) api() rest.SignUp {
 			Meter: s.domains.Meter, OpenAddendum: s.openAddendum, Read: s.readLatest, Submit: signer{s.Server}.submitSignUp, Preview: s.previewMonth,
 		},
 		Status:      func(ctx context.Context, err error) error { return toStatus(ctx, s.log, "sign-up", err) },
-		AwaitBackup: backupSource{s.Server}.awaitBeforeResponse,
+		AwaitBackup: backupSource(s).awaitBeforeResponse,
 	}
 }
 
