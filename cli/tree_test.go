@@ -186,7 +186,7 @@ func TestStoppedCluster(t *testing.T) {
 		"dev clock advance 1h", "dev clock freeze", "dev clock show", "dev clock thaw",
 		"price publish book.yaml", "price approve " + link, "price reject " + link, "price books", "invoice make --book book.yaml", "invoice issue invoice.json", "invoice list",
 		"price show a", "price add-model a --like b", "invoice run --period 2026-01 --out invoices", "invoice download INV-1 --out invoices", "usage import history.csv", "tenant add-zone Europe/Berlin",
-		"invoice collect INV-1", "invoice pay INV-1", "invoice dispute INV-1", "invoice void INV-1 --reason x", "invoice credit INV-1 --amount 1 --goodwill --reason x",
+		"invoice overdue", "customer balance", "invoice collect INV-1", "invoice pay INV-1", "invoice dispute INV-1", "invoice void INV-1 --reason x", "invoice credit INV-1 --amount 1 --goodwill --reason x",
 		"wallet create " + id + " 1", "wallet top-up " + id + " 1", "wallet list", "wallet show " + id, "wallet close " + id + " --reason x", "wallet cancel " + id + " --reason x",
 		"contract create " + id + " 1", "contract list", "contract show " + id, "contract close " + id + " --reason x", "contract cancel " + id + " --reason x",
 		"stripe set --meter tokens=x", "stripe show", "stripe link " + id + " cus_1", "stripe unlink " + id, "stripe customers", "stripe sent", "stripe cancel 1.0 --reason x",
