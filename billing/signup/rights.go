@@ -69,6 +69,14 @@ func (h handler) Decide(v ledger.View, ev *ledger.Event, at ledger.Stamp) ledger
 	return h.Handler.Decide(v, &authorized, at)
 }
 
+// Restored passes a restore on to a handler that reacts to it.
+func (h handler) Restored(v ledger.View, r ledger.Restore) ledger.Decision {
+	if restorer, ok := h.Handler.(ledger.Restorer); ok {
+		return restorer.Restored(v, r)
+	}
+	return ledger.Decision{}
+}
+
 // intentOf binds an event to the version of its subject, which makes it a compare-and-swap.
 func intentOf(name string, body []byte, version uint64) nhi.Digest {
 	prefix := binary.BigEndian.AppendUint64([]byte("creto/signup/v1\x00"+name+"\x00"), version)
