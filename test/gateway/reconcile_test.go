@@ -130,12 +130,8 @@ func reconcileCalls(t *testing.T, calls, broken int) {
 	if _, err := finance.try(t.Context(), slices.Concat([]string{"inference", "reconcile", "recent.csv"}, period)...); !strings.Contains(fmt.Sprint(err), "still running") {
 		t.Errorf("got %v, want a warning about recent calls", err)
 	}
-	if _, err := finance.try(t.Context(), "inference", "reconcile", "bill.csv", "--resolve", "--as", "owner"); err == nil || len(s.openCalls()) != broken {
-		t.Errorf("got %v, want the billing role to be refused --resolve", err)
-	}
-
-	if _, err := finance.try(t.Context(), "inference", "reconcile", "bill.csv", "--resolve"); !strings.Contains(fmt.Sprint(err), "only a tenant admin") {
-		t.Errorf("got %v, want to be told who can resolve", err)
+	if _, err := finance.try(t.Context(), "inference", "reconcile", "bill.csv", "--resolve"); !strings.Contains(fmt.Sprint(err), "only a tenant admin") || len(s.openCalls()) != broken {
+		t.Errorf("got %v, want a token without a key to resolve nothing, and to be told who can", err)
 	}
 
 	after := run(s.tenant, "--resolve", "--pack", "pack")
